@@ -8,16 +8,16 @@ use std::fmt;
 /// The largest frame that may hold a consensus message, in bytes: 32 MiB.
 pub const MAX_BYTES: usize = 32 << 20;
 
-/// The longest signed message, in bytes. It has numbers, two hashes and a signature, less than 200 bytes. Nodes keep it as received
-/// and send it on in justifications, so padding would use the memory of others.
+/// The maximum size of a signed message, in bytes. A genuine one holds a few integers, two hashes and a signature, under 200 bytes in all.
+/// Nodes store it as received and forward it in justifications, so padding would waste other nodes' memory.
 pub const MAX_SIGNED_BYTES: usize = 512;
 
-/// Entries a justification may have: a leader's is at most n ROUND_CHANGEs and n PREPAREs.
+/// Returns the maximum number of entries in a justification. A leader needs at most n ROUND_CHANGEs and n PREPAREs.
 pub const fn max_justifications(peers: usize) -> usize {
     2 * peers
 }
 
-/// Values a message may carry: two for itself and for each entry of its justification.
+/// Returns the maximum number of values in a message: two for the message itself, and two for each entry of its justification.
 pub const fn max_values(justifications: usize) -> usize {
     2 * (justifications + 1)
 }
@@ -41,10 +41,10 @@ pub const fn signed(bytes: usize) -> Result<(), Excess> {
     Ok(())
 }
 
-/// Checks how many justifications and values a message of a cluster of `peers` has.
+/// Checks the number of justifications and values in a message, for a cluster of `peers` nodes.
 ///
 /// # Errors
-/// [`Excess::Justifications`] and [`Excess::Values`]; the sender is at fault.
+/// [`Excess::Justifications`] or [`Excess::Values`]; the sender is at fault.
 pub const fn counts(peers: usize, justifications: usize, values: usize) -> Result<(), Excess> {
     let limit = max_justifications(peers);
     if justifications > limit {
@@ -57,35 +57,35 @@ pub const fn counts(peers: usize, justifications: usize, values: usize) -> Resul
     Ok(())
 }
 
-/// What a message has too much of.
+/// The size limit that a consensus message exceeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Excess {
-    /// Its frame is too long.
+    /// The frame is too long.
     Bytes {
-        /// Bytes it has.
+        /// The frame's size in bytes.
         have: usize,
-        /// The most that is allowed.
+        /// The maximum allowed.
         limit: usize,
     },
-    /// It, or a message that justifies it, is too long.
+    /// The signed message, or a message in its justification, is too long.
     Signed {
-        /// Bytes it has.
+        /// The signed message's size in bytes.
         have: usize,
-        /// The most that is allowed.
+        /// The maximum allowed.
         limit: usize,
     },
-    /// It has too many justifications.
+    /// The message has too many justifications.
     Justifications {
-        /// Entries of its justification it has.
+        /// The number of entries in the message's justification.
         have: usize,
-        /// The most that is allowed.
+        /// The maximum allowed.
         limit: usize,
     },
-    /// It carries too many values.
+    /// The message carries too many values.
     Values {
-        /// Values it has.
+        /// The number of values in the message.
         have: usize,
-        /// The most that is allowed.
+        /// The maximum allowed.
         limit: usize,
     },
 }

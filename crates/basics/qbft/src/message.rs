@@ -25,7 +25,7 @@ impl fmt::Display for PeerIndex {
     }
 }
 
-/// A round of an instance; the first is 1.
+/// A round of a consensus instance. Rounds are numbered from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Round(NonZeroU64);
 
@@ -33,7 +33,7 @@ impl Round {
     /// The first round.
     pub const FIRST: Round = Round(NonZeroU64::MIN);
 
-    /// The round of that number, if it is not zero.
+    /// Returns the round with this number, or `None` if `number` is zero.
     pub const fn new(number: u64) -> Option<Round> {
         match NonZeroU64::new(number) {
             Some(number) => Some(Round(number)),
@@ -63,7 +63,7 @@ impl fmt::Display for Round {
 pub struct Hash(pub [u8; 32]);
 
 impl Hash {
-    /// "No value" on the wire. No value has this hash.
+    /// The placeholder for "no value" on the wire. No real value has this hash.
     pub const ZERO: Hash = Hash([0; 32]);
 }
 
@@ -88,29 +88,29 @@ pub enum Kind {
     Decided = 5,
 }
 
-/// A message whose signature has been verified: only such may enter an instance.
+/// A consensus message whose signature has been verified. Only verified messages may be passed to an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// Its kind.
+    /// The message type.
     pub kind: Kind,
-    /// The peer that signed it.
+    /// The peer that signed the message.
     pub source: PeerIndex,
-    /// Its round.
+    /// The round that the message belongs to.
     pub round: Round,
-    /// Its value. None in a ROUND_CHANGE.
+    /// The hash of the value that the message refers to. `None` in a ROUND_CHANGE.
     pub value: Option<Hash>,
     /// In a ROUND_CHANGE the last round in which the sender prepared a value; 0 if there is none.
     pub prepared_round: u64,
     /// In a ROUND_CHANGE the value that the sender prepared.
     pub prepared_value: Option<Hash>,
-    /// Messages of other peers that prove it. These have no justification.
+    /// The signed messages that justify this one. They carry no justification of their own.
     pub justification: Vec<Message>,
     /// The signed bytes as received, so that others can verify them. The instance never reads them.
     pub wire: Arc<[u8]>,
 }
 
 impl Message {
-    /// This message without its justification, as another's justification contains it.
+    /// Returns this message without its justification, the form in which it appears inside another message's justification.
     pub(crate) fn bare(&self) -> Message {
         Message { justification: Vec::new(), wire: Arc::clone(&self.wire), ..*self }
     }
@@ -125,31 +125,31 @@ impl Message {
     }
 }
 
-/// A message of this node before it is signed. It returns as a [`Message`] afterwards.
+/// An outgoing message that has not been signed yet. The caller signs it, which turns it into a [`Message`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Draft {
-    /// Its kind.
+    /// The message type.
     pub kind: Kind,
-    /// Its round.
+    /// The round that the message belongs to.
     pub round: Round,
-    /// Its value. None in a ROUND_CHANGE.
+    /// The hash of the value that the message refers to. `None` in a ROUND_CHANGE.
     pub value: Option<Hash>,
     /// In a ROUND_CHANGE the last round in which this node prepared a value; 0 if there is none.
     pub prepared_round: u64,
     /// In a ROUND_CHANGE the value that this node prepared.
     pub prepared_value: Option<Hash>,
-    /// Signed messages that prove it.
+    /// The signed messages that justify this one.
     pub justification: Vec<Message>,
 }
 
 impl Draft {
-    /// The message, signed by `source`. `wire` has the signed bytes.
+    /// Converts the draft into a message signed by `source`. `wire` holds the signed bytes.
     pub fn signed(self, source: PeerIndex, wire: Arc<[u8]>) -> Message {
         let Draft { kind, round, value, prepared_round, prepared_value, justification } = self;
         Message { kind, source, round, value, prepared_round, prepared_value, justification, wire }
     }
 
-    /// A draft with a value: any kind but a ROUND_CHANGE.
+    /// Creates a draft that carries a value, as every kind but ROUND_CHANGE does.
     pub(crate) fn of_value(kind: Kind, round: Round, value: Hash, justification: Vec<Message>) -> Draft {
         Draft { kind, round, value: Some(value), prepared_round: 0, prepared_value: None, justification }
     }

@@ -1,75 +1,75 @@
-//! The outputs of an instance.
+//! The actions and events that a consensus instance returns to its caller.
 
 use crate::{Draft, Hash, Kind, PeerIndex, Round};
 
-/// What the caller has to do. The order of the outputs counts.
+/// An action for the caller to perform, or an event to report. Outputs must be handled in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Sign this, send it to every peer, and give it back as [`Input::Receive`](crate::Input::Receive) at once.
+    /// Sign this draft, send it to every peer, and immediately feed it back as [`Input::Receive`](crate::Input::Receive).
     Broadcast(Draft),
     /// Sign this and send it to one peer. It may repeat an earlier broadcast.
     Send(PeerIndex, Draft),
-    /// Tell every peer that this node would rather be in that round. The message is not signed, and does not return to this node.
+    /// Notify every peer that this node wants to skip ahead to the given round. The message is unsigned, and is not fed back to this node.
     Skip(Round),
-    /// Check whether this node would sign the value. Given once for each value. Without an answer the node never prepares it.
+    /// Check whether this node would sign the value. Emitted once per value. The node does not prepare the value until it gets the result.
     Check {
         /// The value proposed.
         value: Hash,
         /// The round it was first proposed in.
         round: Round,
     },
-    /// The decision. It is given once and is final.
+    /// The instance has decided. Emitted once, and final.
     Decide {
         /// The value agreed on.
         value: Hash,
         /// The round whose COMMITs decided it.
         round: Round,
-        /// The leader of that round. It has proposed the value, unless nodes [prepared their own](crate::Input::PrepareOwn) in round 1.
+        /// The leader of the deciding round. It proposed the value, unless nodes [prepared their own](crate::Input::PrepareOwn) in round 1.
         leader: PeerIndex,
     },
     /// A peer broke a rule. Its message was dropped.
     Fault(Fault),
-    /// Notice: this node entered a round.
+    /// This node entered a new round. Informational only.
     RoundStarted {
-        /// The round.
+        /// The round that was entered.
         round: Round,
-        /// The peer that is to propose in it.
+        /// The peer that should propose in the new round.
         leader: PeerIndex,
-        /// The cause.
+        /// Why the node entered the round.
         cause: Cause,
     },
-    /// Notice: a round ended without a decision.
+    /// A round ended without a decision. Informational only.
     RoundTimedOut {
-        /// The round.
+        /// The round that timed out.
         round: Round,
-        /// The peer that was to propose in it.
+        /// The peer that should have proposed in the round.
         leader: PeerIndex,
-        /// What was missing.
+        /// What the node was still waiting for when the round timed out.
         missing: Missing,
     },
 }
 
-/// The cause for which a node enters a round.
+/// Why a node entered a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// The instance began.
+    /// The instance started.
     Start,
-    /// The round before timed out.
+    /// The previous round timed out.
     Timeout,
-    /// Its leader proved that a quorum had entered it.
+    /// The round's leader sent a proposal which proves that a quorum has entered the round.
     Proposal,
-    /// f + 1 peers had entered it or a later one.
+    /// f + 1 peers sent a ROUND_CHANGE for this round or a later one.
     RoundChanges,
-    /// A quorum had asked to skip to it or to a later one.
+    /// A quorum requested a skip to this round or a later one.
     Skips,
 }
 
-/// What a round that timed out lacked.
+/// What a node was still waiting for when a round timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Missing {
-    /// A proposal of the leader.
+    /// The leader's proposal.
     Proposal,
-    /// This node's own verdict on the proposal.
+    /// The result of this node's own validity check of the proposal.
     Verdict,
     /// A quorum of PREPAREs.
     Prepares,
@@ -77,12 +77,12 @@ pub enum Missing {
     Commits,
 }
 
-/// A rule that a peer broke.
+/// A protocol violation by a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// The peer that signed the message.
     pub peer: PeerIndex,
-    /// The rule.
+    /// The rule that the message broke.
     pub kind: FaultKind,
 }
 
@@ -92,22 +92,22 @@ pub struct Fault {
 /// message itself. Any other peer may have changed the justification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
-    /// The signer is not of this cluster.
+    /// The signer is not a member of this cluster.
     UnknownPeer,
-    /// It lacks a value.
+    /// The message is missing its value.
     NoValue,
-    /// It proposes in a round that another peer leads.
+    /// The message is a proposal for a round that another peer leads.
     NotLeader,
-    /// It contradicts another message of its signer, of the same kind and round. Two signatures prove it.
+    /// The signer sent two conflicting messages of the same kind and round. The two signatures prove it.
     Equivocation(Kind, Round),
-    /// More justification than any message can need.
+    /// The justification has more entries than any valid message needs.
     TooManyJustifications,
-    /// A proposal without a justified quorum of ROUND_CHANGEs, or of another value than they allow.
+    /// A proposal without a justified quorum of ROUND_CHANGEs, or for a value that those ROUND_CHANGEs do not allow.
     UnjustifiedPrePrepare,
     /// A ROUND_CHANGE without the quorum of PREPAREs that it claims.
     UnjustifiedRoundChange,
     /// A DECIDED without its quorum of COMMITs.
     UnjustifiedDecided,
-    /// A proof of another decision. More than f peers lie; the one that sent it may be honest.
+    /// A valid proof of a different decision. More than f peers must be Byzantine, but the sender may be honest.
     ConflictingDecision,
 }

@@ -1,13 +1,13 @@
-//! Quorum, faults and threshold. They are computed nowhere else.
+//! The formulas for the quorum, the fault tolerance and the signing threshold. No other code computes them.
 
 use crate::PeerIndex;
 
-/// Messages from distinct peers that make a quorum among `peers`: ⌈2n/3⌉.
+/// Returns the quorum size for a cluster of `peers` nodes: ⌈2n/3⌉.
 pub const fn quorum(peers: usize) -> usize {
     (2 * peers).div_ceil(3)
 }
 
-/// Peers that may crash or lie among `peers`: ⌊(n−1)/3⌋.
+/// Returns how many crashed or Byzantine nodes a cluster of `peers` nodes tolerates: ⌊(n−1)/3⌋.
 pub const fn faults(peers: usize) -> usize {
     peers.saturating_sub(1) / 3
 }
@@ -25,7 +25,7 @@ pub const fn minimum_threshold(peers: usize) -> usize {
 pub(crate) struct PeerSet([u128; 2]);
 
 impl PeerSet {
-    /// Adds `peer`; false when it was there already.
+    /// Adds `peer`. Returns false if it was already in the set.
     pub(crate) fn insert(&mut self, peer: PeerIndex) -> bool {
         let word = &mut self.0[usize::from(peer.0 >> 7)];
         let bit = 1 << (peer.0 & 127);

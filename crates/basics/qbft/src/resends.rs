@@ -1,12 +1,12 @@
-//! Limits how often a peer gets the proof of the decision.
+//! Limits how often the proof of the decision is resent to each peer.
 
 use crate::{PeerIndex, Round};
 
-/// Most answers for one peer. A peer that missed the decision asks once in each round, but one that invents rounds must not cause large
-/// messages without limit.
+/// The maximum number of times that the proof of the decision is sent to one peer. A peer that missed the decision requests it once per
+/// round, but a peer that invents rounds must not be able to trigger unlimited large messages.
 pub(crate) const MAX_RESENDS: u32 = 16;
 
-/// The answers that each peer got: one for each higher round, and at most [`MAX_RESENDS`].
+/// Tracks how often each peer was sent the proof of the decision: once per higher round, and at most [`MAX_RESENDS`] times.
 #[derive(Clone, Debug)]
 pub(crate) struct Resends {
     resent: Vec<Resent>,
@@ -23,7 +23,7 @@ impl Resends {
         Resends { resent: vec![Resent::default(); peers] }
     }
 
-    /// Whether the ROUND_CHANGE of `peer` for `round` gets an answer. Counts the answer.
+    /// Returns whether to reply to `peer`'s ROUND_CHANGE for `round` with the proof of the decision. If so, counts the reply.
     pub(crate) fn grant(&mut self, peer: PeerIndex, round: Round) -> bool {
         let resent = &mut self.resent[usize::from(peer.0)];
         let granted = round.number() > resent.last_round && resent.count < MAX_RESENDS;

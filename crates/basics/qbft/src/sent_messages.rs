@@ -2,10 +2,10 @@
 
 use crate::{Draft, Kind, Round};
 
-/// The last round of this node's messages, by kind.
+/// The latest round in which this node sent each kind of message.
 ///
-/// Rounds only grow, so one number for each kind prevents a second message in any round, such as a PREPARE for another value of an
-/// equivocating leader.
+/// Rounds only increase, so one number per kind is enough to prevent a second message in any round, such as a PREPARE for an equivocating
+/// leader's second value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SentMessages {
     last_rounds: [u64; 4],
@@ -27,7 +27,7 @@ impl SentMessages {
         }
     }
 
-    /// Records that a message of this node exists, perhaps from before a restart.
+    /// Records that this node has sent a message of this kind in `round`, possibly before a restart.
     pub(crate) fn mark(&mut self, kind: Kind, round: Round) {
         if let Some(position) = position(kind) {
             let last = &mut self.last_rounds[position];
@@ -41,7 +41,7 @@ impl SentMessages {
     }
 }
 
-/// DECIDED is not a vote, and may be sent at any time.
+/// Returns the array index for this message kind, or `None` for DECIDED, which is not a vote and may be sent at any time.
 fn position(kind: Kind) -> Option<usize> {
     match kind {
         Kind::PrePrepare => Some(0),

@@ -1,29 +1,30 @@
-//! When rounds end: the eager double linear timer, in absolute time.
+//! Computes round deadlines with the eager double linear timer, as absolute times.
 
 use crate::{Round, Time};
 
-/// Ends round r at `anchor` + r × `round_ms`, and at twice that distance once a justified proposal has arrived in it.
+/// The round timer. Round r ends at `anchor` + r × `round_ms`, or twice as long after `anchor` once a justified proposal has arrived in
+/// that round.
 ///
-/// Eager: it runs from the time when the duty is due, not from when this node is ready, so all nodes change rounds and leaders
-/// together. Deadlines do not accumulate: a late node passes several rounds at once, and after a doubled round r all rounds up to 2r
-/// are over.
+/// The timer is eager: it starts when the duty is due, not when this node is ready, so all nodes change rounds and leaders together.
+/// Deadlines do not accumulate: a late node passes several rounds at once, and after a doubled round r all rounds up to 2r are over.
 ///
-/// All nodes of a cluster need the same timer, also Charon's. A leader that lies in a round r ≡ −1 mod n doubles that round, and also
-/// leads round 2r + 1, which is next; [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) prevents that.
+/// All nodes in a cluster, including Charon nodes, must use the same timer. A Byzantine leader of a round r ≡ −1 mod n can double that
+/// round, and then also leads round 2r + 1, which comes next; [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns)
+/// prevents that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timer {
     /// When the duty is due: genesis + slot + the delay of the duty in its slot.
     pub anchor: Time,
     /// The length of a round in milliseconds.
     pub round_ms: u32,
-    /// More time for duties that need it.
+    /// Extra round time for duties that need it.
     pub extra: Extra,
 }
 
-/// Time added to rounds. Proposers have 500 ms, since blocks take long to fetch and send.
+/// Extra time added to rounds. Block proposals get 500 ms, since blocks are slow to fetch and send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extra {
-    /// None: every duty but the proposer's.
+    /// No extra time. Used for every duty except block proposals.
     None,
     /// Milliseconds added to round 1 only: Charon before v1.11.0-rc2.
     FirstRound(u32),
@@ -35,7 +36,7 @@ impl Timer {
     /// The length of a round in Charon's protocol.
     pub const CHARON_ROUND_MS: u32 = 1_000;
 
-    /// When `round` ends; `doubled` once a justified PRE_PREPARE has arrived in it.
+    /// Returns when `round` ends. Pass `doubled` once a justified PRE_PREPARE has arrived in that round.
     pub fn deadline(&self, round: Round, doubled: bool) -> Time {
         let length_ms = self.length_ms(round);
         let first = self.anchor.plus_ms(length_ms);

@@ -11,54 +11,56 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(30);
 pub struct Backoff<T = Duration> {
     /// The delay after the first failure.
     pub shortest: T,
-    /// The delay at which the doubling ends. Twice this must fit into `T`.
+    /// The maximum delay. Twice this value must fit into `T`.
     pub longest: T,
     failures: u32,
 }
 
 impl<T: Copy + Ord + Add<Output = T>> Backoff<T> {
-    /// Delays that begin with `shortest` and double up to `longest`.
+    /// Creates a backoff that starts at `shortest` and doubles up to `longest`.
     pub const fn new(shortest: T, longest: T) -> Backoff<T> {
         Backoff { shortest, longest, failures: 0 }
     }
 
-    /// The delay after a failure that this many others have preceded.
+    /// Returns the delay after a failure that follows `earlier_failures` earlier ones.
     pub fn delay(self, earlier_failures: u32) -> T {
         let first = self.shortest.min(self.longest);
         (0..earlier_failures.min(u64::BITS)).fold(first, |delay, _| (delay + delay).min(self.longest))
     }
 
-    /// Counts a failure, and returns the delay after it.
+    /// Records a failure, and returns how long to wait before the next attempt.
     pub fn next_delay(&mut self) -> T {
         let delay = self.delay(self.failures);
         self.failures = self.failures.saturating_add(1);
         delay
     }
 
-    /// Begins with the shortest delay again, after a success.
+    /// Returns to the shortest delay. Call this after a success.
     pub fn reset(&mut self) {
         self.failures = 0;
     }
 }
 
 impl Backoff {
-    /// Delays between these numbers of milliseconds.
+    /// Creates a backoff from its shortest and longest delays in milliseconds.
     pub const fn between_ms(shortest: u64, longest: u64) -> Backoff {
         Backoff::new(Duration::from_millis(shortest), Duration::from_millis(longest))
     }
 
-    /// Like [`Backoff::delay`], for a request whose response is of use only for the time that is `left`.
+    /// Like [`Backoff::delay`], but shortens the delay for a request whose deadline is only `left` away.
     pub fn after(self, earlier_failures: u32, left: Duration) -> Duration {
         self.fit(self.delay(earlier_failures), left)
     }
 
-    /// Shortens a pause to a third of the time that is left, so that a party that recovers in time is also asked in time.
+    /// Caps `delay` at a third of the time `left`, so that an endpoint that recovers before the deadline is also retried before it. The
+    /// result stays within the backoff's bounds.
     pub fn fit(self, delay: Duration, left: Duration) -> Duration {
         delay.min(self.longest).min(left / 3).max(self.shortest)
     }
 }
 
-/// Lengthens a pause to what the party has `requested` for. If that would leave no further try, half of the time that is left has to do.
+/// Extends `delay` to the endpoint's `requested` `Retry-After`. If that would leave no time for another attempt, extends it only to half of
+/// the time `left`.
 pub fn with_retry_after(delay: Duration, requested: Option<Duration>, left: Duration) -> Duration {
     let requested = requested.unwrap_or_default().min(MAX_RETRY_AFTER);
     if requested < left { delay.max(requested) } else { delay.max(left / 2) }

@@ -1,27 +1,28 @@
-//! Limits the repetitions to about a tenth of a party's requests, like gRPC's retry throttling.
+//! Limits retries and hedges to about a tenth of an endpoint's requests, like gRPC's retry throttling.
 
 use std::time::Duration;
 
-/// What a repetition costs. Each new request earns 1.
+/// The cost of one retry or hedge, in tokens. Each new request earns one token.
 const COST: u64 = 10;
 
-/// What a repetition earns by bringing the answer. Without that, the requests that fail twice behind a balancer with a dead replica
-/// would use up the budget, although repeating helps there.
+/// The bonus, in tokens, for a retry or hedge that gets the response. Without it, requests that fail twice behind a load balancer with a
+/// dead replica would exhaust the budget, even though retrying helps there.
 const FOR_SUCCESS: u64 = 3 * COST;
 
-/// The time in which a quiet party earns 1. With one validator, the requests alone would take days to refill the budget.
+/// The budget earns one token per interval, even when the endpoint is idle. With one validator, requests alone would take days to refill
+/// it.
 const TRICKLE: Duration = Duration::from_millis(400);
 
-/// So much may be spent when a request fails again and again. A key that is gone for good takes no more.
+/// The spending limit for requests that fail repeatedly. A permanently missing key cannot use up more than this.
 const FOR_ANY: u64 = 20 * COST;
 
-/// So much for the first repetition of a request, which ends most lapses.
+/// The higher spending limit for a request's first retry or hedge, which is enough for most transient faults.
 const FOR_FIRST: u64 = 30 * COST;
 
-/// The reserve for blocks. It is an account of its own, so that a lost block leaves no debt for the attestations.
+/// The spending limit for block requests. They have a separate account, so that a lost block does not drain the attestations' budget.
 const FOR_BLOCKS: u64 = 40 * COST;
 
-/// What the loss of an answer costs.
+/// How costly it is to lose a request's response. Block requests are retried more aggressively, from a separate budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
     /// A block, or its payload.
@@ -34,7 +35,7 @@ pub enum Priority {
 pub(crate) struct Budget {
     spent: u64,
     spent_on_blocks: u64,
-    /// How much has trickled in since the start.
+    /// The total number of tokens earned through elapsed time.
     trickled: u64,
 }
 
@@ -43,7 +44,7 @@ impl Budget {
         self.earn(1);
     }
 
-    /// Pays for a repetition, if the budget allows one.
+    /// Charges the budget for one retry or hedge. Returns false if the budget does not allow it.
     pub(crate) fn spend(&mut self, priority: Priority, is_first: bool, now: Duration) -> bool {
         let trickled = now.div_duration_f64(TRICKLE) as u64;
         self.earn(trickled.saturating_sub(self.trickled));
@@ -62,7 +63,8 @@ impl Budget {
         true
     }
 
-    /// Repetitions that end with the answer were no waste. So a party that has recovered soon gets all that is waiting.
+    /// Refunds the retries of a request that finally succeeded, plus a bonus. An endpoint that has recovered thus soon gets all waiting
+    /// requests.
     pub(crate) fn refund(&mut self, priority: Priority, retries: u32) {
         if retries == 0 {
             return;

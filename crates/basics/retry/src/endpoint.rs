@@ -1,4 +1,4 @@
-//! The open requests to one signer or beacon node, and when each is repeated.
+//! Tracks the open requests to one signer or beacon node, and decides when to retry or hedge each of them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,63 +7,64 @@ use crate::backoff::{Backoff, with_retry_after};
 use crate::budget::{Budget, Priority};
 use crate::queue::Queue;
 
-/// A request that waits for what happens to other requests looks again after this time.
+/// The polling interval for a request whose retry or hedge depends on the outcome of other requests.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// How many of a block's hedges need no evidence of a loss. At a signer, the last of them goes out when the attestations are due.
+/// How many hedges of a block request are sent on a timer, without evidence that it was lost. For a signer, the last one goes out when the
+/// attestations are due.
 const TIMED_HEDGES: u32 = 5;
 
-/// For how long a slow response counts. A signer with a single validator gets a request in each epoch.
+/// How long an endpoint counts as slow after a slow response. A signer with a single validator gets only one request per epoch.
 const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
 
-/// How one request is pursued.
+/// The parameters for retrying and hedging one request.
 #[derive(Clone, Copy, Debug)]
 pub struct RetryPolicy {
-    /// Requests of one kind take about the same time, and share a queue.
+    /// The kind of request. Requests of the same kind take about equally long, and share a queue.
     pub kind: &'static str,
-    /// What the loss of the answer costs.
+    /// How costly it is to lose the response.
     pub priority: Priority,
-    /// No companion is sent before this time has passed.
+    /// The minimum time to wait before sending a hedged request.
     pub hedge_after: Duration,
-    /// The pauses after failures.
+    /// The delays between a failure and the next attempt.
     pub backoff: Backoff,
-    /// For how long the answer keeps its value.
+    /// How long after the first attempt the response is still useful.
     pub lifetime: Duration,
 }
 
-/// Names an open request. The methods of [`EndpointState`] panic if it has ended.
+/// Identifies an open request. The methods of [`EndpointState`] panic if the request has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId(u64);
 
-/// One of the two copies of a request.
+/// Identifies a copy of a request: the main attempt or its hedge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Try {
-    /// The first try, or a fresh one after a failure.
+    /// The first attempt, or a retry after a failure.
     Main,
-    /// The copy that goes beside an unanswered one.
+    /// The hedged copy, sent while the main attempt is still pending.
     Hedge,
 }
 
-/// Whether to send a repetition.
+/// The decision on whether to send a retry or a hedge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Send it now. The budget has paid for it.
+    /// Send the retry or hedge now. The budget has already been charged.
     Send,
     /// Like `Send`, and cancel the request's earlier hedged copies, which count as failed.
     Replace,
-    /// Ask the rule again at this moment.
+    /// Send nothing yet, and check again at this time.
     WaitUntil(Duration),
-    /// Send none.
+    /// Do not send the retry or hedge at all.
     Never,
 }
 
-/// One signer or beacon node.
+/// The retry state of one signer or beacon node: its open requests, its observed queues and its retry budget.
 #[derive(Debug, Default)]
 pub struct EndpointState {
     budget: Budget,
     queues: BTreeMap<&'static str, Queue>,
     requests: BTreeMap<RequestId, Request>,
-    /// How many tries were sent.
+    /// The total number of attempts sent, including hedges.
     tries: u64,
 }
 
@@ -73,23 +74,23 @@ struct Request {
     until: Duration,
     main: Sent,
     hedge: Option<Sent>,
-    /// Whether the party has shown that it has the main try.
+    /// True if the endpoint rejected a hedge as a duplicate, which shows that it received the main attempt.
     is_known_to_endpoint: bool,
-    /// Whether it has found no open request of its kind.
+    /// True if no other request of the same kind was open when this one started.
     was_alone: bool,
     failures: u32,
     /// How many hedged copies were sent.
     hedges: u32,
-    /// The end of the pause after the latest failure.
+    /// When the backoff after the latest failure ends.
     backoff_until: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     at: Duration,
-    /// Its place among all tries.
+    /// The attempt's sequence number among all attempts to this endpoint.
     number: u64,
-    /// When a request of its kind that was sent later was first answered.
+    /// When the endpoint first responded to a later request of the same kind, if it has.
     overtaken_at: Option<Duration>,
 }
 
@@ -100,7 +101,7 @@ impl Sent {
 }
 
 impl EndpointState {
-    /// Notes that a request is sent for the first time. It is open until [`EndpointState::end`].
+    /// Records that a request is being sent for the first time. It stays open until [`EndpointState::end`].
     pub fn begin(&mut self, policy: RetryPolicy, now: Duration) -> RequestId {
         self.budget.note_request();
         self.tries += 1;
@@ -183,12 +184,12 @@ impl EndpointState {
         Some(latest.at + interval)
     }
 
-    /// Notes that the companion was refused as a duplicate. The party has the main try then, so no further companion can help.
+    /// Records that the endpoint rejected the hedge as a duplicate. It must have the main attempt, so further hedges cannot help.
     pub fn note_rejected_hedge(&mut self, id: RequestId) {
         self.requests.get_mut(&id).expect("the request is open").is_known_to_endpoint = true;
     }
 
-    /// Notes that a try has brought the answer.
+    /// Records that the given attempt received the response.
     pub fn note_response(&mut self, id: RequestId, by: Try, now: Duration) {
         let request = &self.requests[&id];
         let RetryPolicy { kind, priority, .. } = request.policy;
@@ -211,7 +212,7 @@ impl EndpointState {
         }
     }
 
-    /// Notes that the main try has failed in a way that may pass. The party may have named a pause.
+    /// Records a transient failure of the main attempt. `retry_after` is the delay that the endpoint requested, if any.
     pub fn note_failure(&mut self, id: RequestId, retry_after: Option<Duration>, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();
@@ -219,9 +220,9 @@ impl EndpointState {
 
         let delay = request.policy.backoff.after(request.failures, left);
         let requested = match request.policy.priority {
-            // The block would be lost by the end of any pause that a party can name.
+            // Any `Retry-After` that an endpoint can send is long enough to miss the block.
             Priority::Block => None,
-            // A duty loses value long before its answer is useless.
+            // A duty loses value long before its response becomes useless.
             Priority::Usual => retry_after.map(|requested| requested.min(left / 2)),
         };
         request.backoff_until = now + with_retry_after(delay, requested, left);
@@ -229,7 +230,7 @@ impl EndpointState {
         queue.next_try_at.get_or_insert(now);
     }
 
-    /// Notes that the companion has failed in a way that may pass. It is in no queue then, so another can take its place after a pause.
+    /// Records a transient failure of the hedge. It is no longer queued at the endpoint, so another hedge may replace it after a backoff.
     pub fn note_failed_hedge(&mut self, id: RequestId, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();
@@ -243,9 +244,10 @@ impl EndpointState {
         queue.next_hedge_at = request.backoff_until;
     }
 
-    /// Whether a failed request is tried afresh now.
+    /// Decides whether to retry a failed request now.
     ///
-    /// While all requests of a kind fail, one try in each pause shows as much as many. So the budget outlasts a party's restart.
+    /// While all requests of a kind are failing, one retry per interval reveals as much as many would. This lets the budget outlast an
+    /// endpoint's restart.
     pub fn next_try(&mut self, id: RequestId, now: Duration) -> Next {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();
@@ -273,7 +275,7 @@ impl EndpointState {
         Next::Send
     }
 
-    /// Forgets a request, with or without an answer.
+    /// Removes a request, whether or not it got a response.
     pub fn end(&mut self, id: RequestId) {
         self.requests.remove(&id);
     }

@@ -1,13 +1,13 @@
-//! The rule for repeating a request to a signer or a beacon node (docs/protocol/retries.md).
+//! Decides when to retry or hedge a request to a signer or a beacon node (docs/protocol/retries.md).
 //!
-//! - A *pending* request may just be queued, so it is never cancelled. If it seems lost, it is hedged: a copy (its *companion*) is sent
-//!   on another connection. A copy can supply the response, but never a failure.
-//! - A *failed* request is tried afresh until its answer loses its value, after a [`Backoff`] that shrinks with the time that remains.
-//! - Both kinds of repetitions draw on the budget of the [`EndpointState`] that is asked.
+//! - A *pending* request may just be queued, so it is never cancelled. If it seems lost, it is hedged: a copy is sent on another
+//!   connection. A hedge can supply the response, but its failure never fails the request.
+//! - A *failed* request is retried until its response is no longer useful, after a [`Backoff`] that shrinks as the deadline approaches.
+//! - Retries and hedges both draw on the budget in the endpoint's [`EndpointState`].
 //!
-//! A moment is the time since any fixed start.
+//! Times are durations since an arbitrary fixed start.
 //!
-//! **Never here:** a clock, a connection, or the meaning of an answer. `https::retries` carries the rule out.
+//! **Never here:** a clock, a connection, or the meaning of a response. `https::retries` executes these decisions.
 
 #![forbid(unsafe_code)]
 

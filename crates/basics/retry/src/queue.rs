@@ -1,37 +1,39 @@
-//! What a party's answers show of its queue for one kind of request. A signer's database, for example, delays only slashable messages.
+//! Infers the state of an endpoint's queue from its response times. Each kind of request is tracked separately, because a signer's
+//! database, for example, delays only slashable messages.
 
 use std::time::Duration;
 
-/// While a party answers nothing, only one request in each of these pauses gets a companion. That one tells a dead connection from a
-/// stalled party.
+/// The minimum probe interval. While an endpoint is silent, only one request per interval is hedged, which is enough to distinguish a dead
+/// connection from a stalled endpoint.
 const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(12);
 
-/// The first of those pauses lasts as long as so many answers, so that the companions add little to a stalled party's work.
+/// The first probe interval lasts as long as this many responses, so that hedges add little load to a stalled endpoint.
 const RESPONSES_PER_PROBE_INTERVAL: u32 = 30;
 
-/// After an endpoint has lost a request, a silence more likely means further losses than a stall. So many pauses then do not double.
+/// The number of probe intervals that do not double after an endpoint has lost a request. Silence then more likely means further losses
+/// than a stall.
 const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     pub(crate) last_response_at: Duration,
-    /// The longest wait for the next answer, since the queue was last empty.
+    /// The longest wait between responses since the queue was last empty.
     pub(crate) longest_gap: Duration,
-    /// No companion goes into the silence before this moment.
+    /// The earliest time for the next hedge while the endpoint is silent.
     pub(crate) next_hedge_at: Duration,
-    /// The pause after the next companion. `None` until an answer has shown how quick the party is.
+    /// The delay between the next hedge and the one after it. `None` until a response has shown how fast the endpoint is.
     probe_interval: Option<Duration>,
-    /// How many more of those pauses stay at their length.
+    /// How many more probe intervals pass before they start doubling again.
     steady_intervals: u32,
-    /// While requests fail, they take turns, and the next try comes at this moment.
+    /// The earliest time for the next retry. While requests of this kind are failing, they are retried one at a time.
     pub(crate) next_try_at: Option<Duration>,
 }
 
 impl Queue {
     pub(crate) fn note_response(&mut self, sent_at: Duration, was_alone: bool, now: Duration) {
         let gap = now.saturating_sub(sent_at.max(self.last_response_at));
-        // A request that was sent later may have ended a moment earlier, so the gap alone would understate the party's time.
+        // A later request may have completed just before this one, so the gap alone would understate the endpoint's latency.
         self.longest_gap = if was_alone { now.saturating_sub(sent_at) } else { gap.max(self.longest_gap) };
         self.last_response_at = now;
         self.next_hedge_at = now;

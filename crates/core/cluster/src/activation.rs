@@ -10,7 +10,7 @@ use eth::{
 
 use crate::{Definition, Error, FormatVersion, GroupKey, Network, ShareKey, Validator, deposit};
 
-/// The gas limit of a registration whose definition names none.
+/// The gas limit for builder registrations if the definition does not specify one.
 const UNNAMED_GAS_LIMIT: u64 = 30_000_000;
 
 /// The messages that a new validator signs.
@@ -18,7 +18,7 @@ const UNNAMED_GAS_LIMIT: u64 = 30_000_000;
 pub struct ActivationMessages {
     /// The deposits, by ascending amount.
     pub deposits: Vec<DepositMessage>,
-    /// The registration with builders.
+    /// The builder registration.
     pub registration: ValidatorRegistration,
 }
 
@@ -54,11 +54,10 @@ impl Definition {
         Some(deposit::withdrawal_credentials(address, self.compounding))
     }
 
-    /// The deposit amounts of each validator, in Gwei, ascending; the defaults if the definition names none.
+    /// Returns the deposit amounts to sign for each validator, in Gwei and ascending. Uses the defaults if the definition specifies none.
     ///
     /// # Errors
-    /// [`Error::DepositAmount`]: an amount is not allowed. [`Error::DepositSum`]: the sum is too small to activate a
-    /// validator.
+    /// [`Error::DepositAmount`]: an amount is not allowed. [`Error::DepositSum`]: the sum is too small to activate a validator.
     pub fn deposits_to_sign(&self) -> Result<Vec<u64>, Error> {
         if self.version < FormatVersion::V1_8 {
             return Ok(vec![deposit::FULL_DEPOSIT]);
@@ -66,12 +65,12 @@ impl Definition {
         deposit::amounts(&self.deposit_amounts, self.compounding)
     }
 
-    /// The deposits that activate a validator, in Gwei and in the order in which they have to be paid. Each is one of
+    /// Returns the deposits that activate a validator, in Gwei and in the order in which they must be made. Each is one of
     /// [`Definition::deposits_to_sign`].
     ///
-    /// If one deposit is enough, it is the smallest such one. Otherwise they are the definition's parts with the
-    /// largest last: 1 ETH and then 31 activate a validator, but 31 and then 1 do not. Parts so small that even this
-    /// order fails are followed by one more.
+    /// If a single deposit is enough, returns the smallest such deposit. Otherwise returns the definition's partial deposits with the
+    /// largest last: 1 ETH and then 31 activate a validator, but 31 and then 1 do not. If the amounts are so small that even this order
+    /// fails, one more deposit is appended.
     ///
     /// # Errors
     /// The definition's deposit amounts are invalid: see [`Definition::deposits_to_sign`].
@@ -120,7 +119,7 @@ impl Network {
         signing_root(message.root(), deposit_domain(self.genesis_fork_version))
     }
 
-    /// The signing root of a registration with builders.
+    /// The signing root of a builder registration.
     pub fn registration_root(&self, message: &ValidatorRegistration) -> Root {
         signing_root(message.root(), registration_domain(self.genesis_fork_version))
     }

@@ -1,4 +1,4 @@
-//! The files of a node's directory, in memory. The command line writes them.
+//! Builds the files of a node's directory in memory. The CLI writes them to disk.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use crate::{Lock, Network, NodeKey, deposit};
 /// A file to be written into a node's directory. Its bytes are wiped from memory when dropped.
 #[derive(Clone)]
 pub struct Artefact {
-    /// The path below the node's directory.
+    /// The path, relative to the node's directory.
     pub path: String,
     /// The Unix permissions.
     pub mode: u32,
@@ -25,9 +25,9 @@ const READ_ONLY: u32 = 0o444;
 const PRIVATE: u32 = 0o600;
 
 impl Lock {
-    /// The files of the node with this key: the lock, the node key, and the deposits of the last `new` validators of
-    /// the lock. Deposits of older validators are left out, because an operator who pays a deposit file pays every
-    /// deposit in it. The `custody` crate makes the keystores.
+    /// Returns the files for the node with this key: the lock, the node key, and the deposit files for the lock's last `new` validators.
+    /// Older validators' deposits are omitted, because an operator who submits a deposit file pays every deposit in it. The `custody` crate
+    /// creates the keystores.
     pub fn artefacts(&self, key: &NodeKey, network: &Network, new: usize) -> Vec<Artefact> {
         let key = Artefact::new("charon-enr-private-key", PRIVATE, key.to_text().as_bytes().to_vec());
         let lock = Artefact::new("cluster-lock.json", READ_ONLY, self.to_json());

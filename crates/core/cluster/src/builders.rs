@@ -1,7 +1,7 @@
-//! The builders that a cluster asks for bids from Gloas on, and how far it trusts each of them.
+//! The list of builders from which a cluster requests bids after the Gloas fork, and how far it trusts each of them.
 //!
-//! A bid pays in two ways. The chain takes the bid's *value* from the builder's stake. A payment inside the payload is only a
-//! *promise*. Anybody can register a builder and promise any amount, so a promise counts only if a listed key has signed the bid.
+//! A bid pays in two ways. The chain deducts the bid's *value* from the builder's stake. A payment inside the payload is only a *promise*.
+//! Anybody can register a builder and promise any amount, so a promise counts only if a listed key has signed the bid.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,57 +11,57 @@ use serde::{Deserialize, Serialize};
 
 use crate::words::eth;
 
-/// The most builders that a proposer asks for a bid.
+/// The maximum number of builders from which a proposer requests bids.
 pub const BUILDERS_MAX: usize = 8;
 
-/// The most keys of one builder. Finding the signer of a bid takes one signature check for each key.
+/// The maximum number of keys per builder. Finding a bid's signer takes one signature check per key.
 pub const KEYS_MAX: usize = 4;
 
-/// The most characters of a listed builder's address.
+/// The maximum length of a listed builder's URL, in characters.
 pub const URL_MAX: usize = 255;
 
-/// The most bytes of the data that a proposer signs for a builder. A host name has at most 253.
+/// The maximum size, in bytes, of the data that a proposer signs for a builder. A host name has at most 253.
 pub const DATA_MAX: usize = 255;
 
-/// The most that a cluster can trust a builder with in one block: 10,000 ETH. No block has paid a tenth of this.
+/// The maximum promised payment for which a cluster can trust a builder, per block: 10,000 ETH. No block has paid a tenth of this.
 pub const TRUSTED_GWEI_MAX: u64 = 10_000_000_000_000;
 
-/// A builder or a relay that proposers ask for a bid.
+/// A builder or relay from which proposers request bids.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Builder {
     /// Where the beacon node sends the request: to the builder, or to a sidecar such as MEV-Boost.
     pub url: String,
-    /// What the proposer signs in its request. That is the builder's host name, unless the builder wants something else. A sidecar
-    /// chooses the relay by this data.
+    /// The data that the proposer signs in its bid request: the builder's host name, unless the builder requires something else. A sidecar
+    /// uses it to choose the relay.
     #[serde(with = "const_hex::serde")]
     pub data: Vec<u8>,
-    /// The keys with which the builder signs its bids. Without any, the beacon node takes a bid of any key.
+    /// The keys with which the builder signs its bids. If empty, the beacon node accepts a bid signed by any key.
     pub keys: Vec<PublicKeyBytes>,
-    /// How much of a promised payment counts, in Gwei.
+    /// The maximum promised (in-payload) payment that counts towards this builder's bids, in Gwei.
     pub trusted_gwei: u64,
 }
 
-/// The builders on which a cluster's operators have agreed. Of two lists, the greater one in this type's order is in effect.
+/// The builders that a cluster's operators have agreed on. If there are two lists, the greater one according to `Ord` takes effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BuilderList {
     /// When the list was suggested, in Unix seconds. It is 0 until the operators have agreed on a list.
     pub timestamp: u64,
-    /// The builders. The operators may agree on none.
+    /// The listed builders. An agreed list may be empty.
     pub builders: Vec<Builder>,
 }
 
-/// Why a list of builders cannot be used. Whoever has written the list causes these errors.
+/// Why a builder list is invalid. These errors are mistakes by the list's author.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBuilder {
     /// The list is too long.
     #[error("a cluster can list at most {BUILDERS_MAX} builders")]
     TooMany,
-    /// Two builders have the same data, so they are one builder.
+    /// Two entries have the same data, so they refer to the same builder.
     #[error("the builder {0} is listed twice")]
     Repeated(String),
-    /// The address is no plain URL.
+    /// The builder's address is not a plain HTTP or HTTPS URL.
     #[error(
         "a builder URL must start with http:// or https:// and be at most {URL_MAX} characters long. All operators can see it, so it \
          must not contain a username, password or query"
@@ -70,13 +70,13 @@ pub enum InvalidBuilder {
     /// The data is empty or too long.
     #[error("a builder's signing data must be 1 to {DATA_MAX} bytes long")]
     Data,
-    /// The builder has too many keys, or one that is no point of the curve.
+    /// The builder has too many keys, or a key that is not a valid curve point.
     #[error("a builder can have at most {KEYS_MAX} keys, and each must be a BLS public key")]
     Keys,
-    /// The trust is beyond the limit.
+    /// The trusted amount exceeds `TRUSTED_GWEI_MAX`.
     #[error("a builder can be trusted with at most {} ETH", eth(TRUSTED_GWEI_MAX))]
     TooMuchTrust,
-    /// The builder is trusted, but no node could recognise its bids.
+    /// The builder is trusted but has no keys, so no node could recognise its bids.
     #[error("to trust a builder, you must also give the key that signs its bids")]
     TrustWithoutKey,
 }
@@ -92,10 +92,10 @@ impl Builder {
         }
     }
 
-    /// Checks that a cluster can list this builder.
+    /// Checks that this builder is valid for a cluster's builder list.
     ///
     /// # Errors
-    /// The first thing that is wrong with it.
+    /// Returns the first problem found.
     pub fn check(&self) -> Result<(), InvalidBuilder> {
         if !is_plain_url(&self.url) {
             return Err(InvalidBuilder::Url);
@@ -126,7 +126,7 @@ impl Builder {
 }
 
 impl BuilderList {
-    /// Whether the operators have agreed on this list. Otherwise it stands for the lack of one.
+    /// Returns true if the operators have agreed on this list, and false if it is the placeholder for "no list yet".
     pub fn is_agreed(&self) -> bool {
         self.timestamp > 0
     }
@@ -134,7 +134,7 @@ impl BuilderList {
     /// Checks that a cluster can use this list.
     ///
     /// # Errors
-    /// The first thing that is wrong with it.
+    /// Returns the first problem found.
     pub fn check(&self) -> Result<(), InvalidBuilder> {
         if self.builders.len() > BUILDERS_MAX {
             return Err(InvalidBuilder::TooMany);
@@ -149,8 +149,8 @@ impl BuilderList {
         Ok(())
     }
 
-    /// The listed builder whose key has signed the bid for a block of this slot. If builders share that key, the most trusted one.
-    /// Each key that is tried takes about a millisecond.
+    /// Returns the listed builder whose key signed this bid for `slot`. If several builders share the key, returns the most trusted one.
+    /// Takes about a millisecond per key tried.
     pub fn signer_of(&self, bid: &BuilderBid, spec: &Spec, slot: Slot) -> Option<&Builder> {
         let mut by_trust: Vec<&Builder> =
             self.builders.iter().filter(|builder| !builder.keys.is_empty()).collect();
@@ -158,7 +158,8 @@ impl BuilderList {
         by_trust.into_iter().find(|builder| builder.has_signed(bid, spec, slot))
     }
 
-    /// What a bid is worth to the cluster, in Gwei: its value, and its promise as far as the cluster trusts the signer.
+    /// Returns a bid's worth to the cluster, in Gwei: its value, plus its promised payment up to the amount for which the signer is
+    /// trusted.
     pub fn worth_gwei(&self, bid: &BuilderBid, spec: &Spec, slot: Slot) -> u64 {
         if bid.promised_gwei == 0 {
             return bid.value_gwei;
@@ -167,10 +168,10 @@ impl BuilderList {
         bid.value_gwei.saturating_add(bid.promised_gwei.min(trusted_gwei))
     }
 
-    /// The builders that a node asks if its operator has named `own` in the node's settings.
+    /// Merges this list with `own`, the builders in the node's local settings, and returns the builders to request bids from.
     ///
-    /// An own builder with the data of a listed one changes only that builder's address, for example to the operator's sidecar. The
-    /// other own builders follow the listed ones, as far as there is room.
+    /// A local builder with the same data as a listed one overrides only that builder's URL, for example with the operator's sidecar. The
+    /// other local builders are appended, up to the limit.
     pub fn with_own(&self, own: &[Builder]) -> Vec<Builder> {
         let mut requested = self.builders.clone();
         for builder in own {
@@ -184,7 +185,7 @@ impl BuilderList {
     }
 }
 
-/// Whether a URL names a host and a path, and nothing else. Such a URL holds no password, and cannot imitate a screen.
+/// Returns true if a URL consists of only a host and a path. Such a URL holds no password, and cannot spoof output when it is displayed.
 fn is_plain_url(url: &str) -> bool {
     let Some(rest) = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")) else {
         return false;

@@ -5,7 +5,7 @@ use sha3::{Digest, Keccak256};
 
 use crate::Error;
 
-/// Reads an address that a person typed. An address with letters of both cases has a checksum, which must be right.
+/// Parses an address that a person typed. A mixed-case address must have a valid checksum.
 ///
 /// # Errors
 /// [`Error::Address`]: the text is not an address. [`Error::AddressChecksum`]: a character is mistyped.
@@ -17,19 +17,20 @@ pub fn typed_address(text: &str) -> Result<Address, Error> {
     Ok(address)
 }
 
-/// An address as wallets show it, with its checksum. People compare the two letter by letter.
+/// Formats an address with its checksum, as wallets do, so that people can compare it with their wallet's letter by letter.
 pub fn shown_address(address: Address) -> String {
     format!("0x{}", with_checksum(address))
 }
 
-/// Whether `text`, which reads as `address`, has a wrong checksum.
+/// Returns true if `text`, which parses to `address`, has an invalid checksum.
 pub(crate) fn is_mistyped(text: &str, address: Address) -> bool {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     let has = |case: fn(&char) -> bool| digits.chars().any(|digit| case(&digit));
     has(char::is_ascii_uppercase) && has(char::is_ascii_lowercase) && digits != with_checksum(address)
 }
 
-/// The 40 digits. A letter is upper case if the hash of the lower-case digits has 8 or more at the same position.
+/// Returns the address's 40 hex digits in EIP-55 case. A letter is upper case if the hash of the lower-case digits has 8 or more at the
+/// same position.
 fn with_checksum(address: Address) -> String {
     let plain = const_hex::encode(address.0);
     let hash = const_hex::encode(Keccak256::digest(&plain));

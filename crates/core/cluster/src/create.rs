@@ -26,7 +26,7 @@ pub type Randomness<'a> = &'a mut dyn FnMut(&mut [u8]);
 pub struct NewCluster {
     /// The lock, verified.
     pub lock: Lock,
-    /// The nodes, in operators' order.
+    /// The nodes, in operator order.
     pub nodes: Vec<NewNode>,
     /// The chain on which the cluster validates.
     pub network: Network,

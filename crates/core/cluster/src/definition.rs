@@ -26,7 +26,7 @@ pub struct Definition {
     pub name: String,
     /// The creator (v1.4 and later).
     pub creator: Creator,
-    /// The operators. Their order numbers the peers and shares and never changes.
+    /// The operators. Their order determines the peer and share indices, and never changes.
     pub operators: Vec<OperatorEntry>,
     /// Identifies the cluster; hashed as written.
     pub uuid: String,
@@ -36,7 +36,7 @@ pub struct Definition {
     pub timestamp: String,
     /// The number of validators.
     pub validator_count: u64,
-    /// The number of shares that make a signature.
+    /// The number of partial signatures needed for a full signature.
     pub threshold: u64,
     /// The validators' fee recipients and withdrawal addresses.
     pub addresses: Addresses,
@@ -52,35 +52,35 @@ pub struct Definition {
     pub target_gas_limit: u64,
     /// Whether validators have compounding (0x02) withdrawal credentials (v1.10 and later).
     pub compounding: bool,
-    /// The stored hash of the configuration that operators sign: all fields but records and signatures.
+    /// The stored hash of the configuration that operators sign: all fields except ENRs and signatures.
     pub config_hash: Root,
-    /// The stored hash of everything above.
+    /// The stored hash of the whole definition, including ENRs and signatures.
     pub definition_hash: Root,
 }
 
 /// The creator of a definition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Creator {
-    /// Its wallet.
+    /// The creator's wallet address.
     pub address: AddressText,
-    /// Its wallet's signature over the configuration, or nothing.
+    /// The creator's wallet signature over the configuration. Empty if unsigned.
     pub config_signature: Vec<u8>,
 }
 
 /// An operator's entry in the definition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperatorEntry {
-    /// Its wallet.
+    /// The operator's wallet address.
     pub address: AddressText,
-    /// The record of its node, hashed as written.
+    /// The ENR of the operator's node, hashed as written.
     pub enr: String,
-    /// Its wallet's signature over the configuration, or nothing.
+    /// The operator's wallet signature over the configuration. Empty if unsigned.
     pub config_signature: Vec<u8>,
-    /// Its wallet's signature over the record, or nothing.
+    /// The operator's wallet signature over the ENR. Empty if unsigned.
     pub enr_signature: Vec<u8>,
 }
 
-/// Validators' addresses.
+/// The validators' fee recipients and withdrawal addresses, in the layout of the definition's version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Addresses {
     /// One pair for all validators (up to v1.4).
@@ -92,7 +92,7 @@ pub enum Addresses {
 /// One validator's fee recipient and withdrawal address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValidatorAddresses {
-    /// The recipient of its blocks' fees.
+    /// The address that receives the fees from the validator's blocks.
     pub fee_recipient: AddressText,
     /// The address that receives withdrawals.
     pub withdrawal: AddressText,
@@ -109,12 +109,12 @@ impl Definition {
         Definition::try_from(text)
     }
 
-    /// Writes the definition file.
+    /// Serializes the definition as the JSON of a definition file.
     pub fn to_json(&self) -> Vec<u8> {
         to_json(&DefinitionText::from(self))
     }
 
-    /// The network, if the program knows it by name.
+    /// Returns the definition's network, or `None` if its fork version is not that of a known network.
     pub fn network(&self) -> Option<Network> {
         Network::from_fork_version(self.fork_version)
     }

@@ -12,10 +12,10 @@ use crate::{Error, Network};
 pub const FULL_DEPOSIT: u64 = 32 * GWEI_PER_ETH;
 /// The most a compounding validator may hold (EIP-7251).
 const COMPOUNDING_MAXIMUM: u64 = 2048 * GWEI_PER_ETH;
-/// By how much a balance has to exceed the effective balance before that rises: `HYSTERESIS_UPWARD_MULTIPLIER` times
+/// How far a balance must exceed the effective balance before the effective balance rises: `HYSTERESIS_UPWARD_MULTIPLIER` times
 /// `EFFECTIVE_BALANCE_INCREMENT`, divided by `HYSTERESIS_QUOTIENT`. These are the same in all presets.
 const UPWARD_THRESHOLD: u64 = 5 * GWEI_PER_ETH / 4;
-/// The version of the deposit tool that has this file format.
+/// The version of the staking deposit CLI whose file format is used.
 const DEPOSIT_CLI_VERSION: &str = "2.7.0";
 
 /// The deposit amounts in Gwei, ascending and without duplicates; the defaults if none are given.
@@ -38,23 +38,23 @@ pub(crate) fn amounts(given: &[u64], compounding: bool) -> Result<Vec<u64>, Erro
 /// The balance of a validator that is not active yet, in Gwei.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Balance {
-    /// What it has.
+    /// The actual balance.
     pub actual: u64,
-    /// Its effective balance, which has to reach 32 ETH. It follows the balance in whole ETH, and only when that is
-    /// more than 1.25 ETH above it: after 31 ETH, one more changes nothing.
+    /// The effective balance, which must reach 32 ETH for activation. It rises in whole ETH, and only once the actual balance exceeds it by
+    /// more than 1.25 ETH. So depositing 1 ETH on top of 31 changes nothing.
     pub effective: u64,
 }
 
 impl Balance {
-    /// The balance of a validator that a deposit of this amount has made.
+    /// Returns the balance of a validator that was just created by a deposit of `gwei`.
     pub fn of_first_deposit(gwei: u64) -> Balance {
         Balance { actual: gwei, effective: gwei - gwei % GWEI_PER_ETH }
     }
 
-    /// Whether the validator is sure to be activated when these deposits are credited in this order.
+    /// Returns true if the validator is certain to be activated when these deposits are credited in this order.
     ///
-    /// The effective balance is updated once an epoch, and nobody knows in advance which deposits share an epoch. So
-    /// the worst case counts, in which an epoch ends where that leaves the effective balance highest.
+    /// The effective balance is updated once per epoch, and nobody knows in advance which deposits will share an epoch. So this assumes the
+    /// worst case: an epoch ends at the point that leaves the effective balance highest while still below 32 ETH.
     pub fn activates_with(self, deposits: &[u64]) -> bool {
         let updated = |effective: u64, actual: u64| match effective.saturating_add(UPWARD_THRESHOLD) < actual
         {
@@ -73,14 +73,14 @@ impl Balance {
         updated(highest_short, actual) >= FULL_DEPOSIT
     }
 
-    /// The smallest deposit of whole ETH that is sure to activate the validator after these.
+    /// Returns the smallest additional deposit, a whole number of ETH in Gwei, that is certain to activate the validator after `deposits`.
     pub fn missing_after(self, deposits: &[u64]) -> u64 {
         let mut amounts = (1..=32).map(|eth| eth * GWEI_PER_ETH);
         amounts.find(|amount| self.activates_with(&[deposits, &[*amount]].concat())).unwrap_or(FULL_DEPOSIT)
     }
 }
 
-/// Whether the deposit is signed by its key. The chain demands that of a key's first deposit only.
+/// Returns true if the deposit has a valid signature by its validator key. The chain requires this only for a key's first deposit.
 pub fn is_signed(deposit: &DepositData, genesis_fork_version: Version) -> bool {
     let root = signing_root(deposit.message().root(), deposit_domain(genesis_fork_version));
     let key = PublicKey::from_bytes(deposit.pubkey.as_bytes());

@@ -1,4 +1,4 @@
-//! The statements that creators and operators sign with their wallets (EIP-712).
+//! The EIP-712 typed messages that creators and operators sign with their wallets.
 
 use eth::{Address, Root};
 use serde_json::json;
@@ -7,10 +7,10 @@ use sha3::{Digest, Keccak256};
 use crate::k1::SIGNATURE_LENGTH;
 use crate::{NodeKey, NodePublicKey};
 
-/// The name and the version in every statement's domain, which has no contract and no salt.
+/// The name and version of the EIP-712 domain. The domain has no verifying contract and no salt.
 const DOMAIN: (&str, &str) = ("Obol", "1");
 
-/// A statement about a cluster. The signer's wallet displays it.
+/// An EIP-712 message about a cluster, which the signer's wallet displays before signing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TypedMessage<'a> {
     /// The creator proposes this configuration (v1.4 and later).
@@ -19,12 +19,12 @@ pub enum TypedMessage<'a> {
     OperatorConfig(Root),
     /// An operator accepts this configuration (v1.3).
     LegacyConfig(Root),
-    /// An operator runs the node of this record.
+    /// An operator confirms that this ENR belongs to their node.
     Enr(&'a str),
 }
 
 impl TypedMessage<'_> {
-    /// The digest that a wallet signs. `chain_id` is that of the execution layer.
+    /// Returns the digest that a wallet signs. `chain_id` is the execution layer's chain ID.
     pub fn digest(&self, chain_id: u64) -> [u8; 32] {
         keccak(&[&[0x19, 0x01], &domain_separator(chain_id), &self.struct_hash()])
     }
@@ -34,7 +34,7 @@ impl TypedMessage<'_> {
         wallet.sign(&self.digest(chain_id))
     }
 
-    /// Whether the key of this address made the signature. False for smart-contract wallets.
+    /// Returns true if `signature` was made with the key of `address`. Always false for smart-contract wallets.
     pub fn is_signed_by(&self, address: Address, chain_id: u64, signature: &[u8]) -> bool {
         let signer = NodePublicKey::recover(&self.digest(chain_id), signature);
         signer.is_some_and(|key| key.address() == address)
@@ -59,7 +59,7 @@ impl TypedMessage<'_> {
         keccak(&[&keccak(&[format!("{name}(string {field})").as_bytes()]), &keccak(&[value.as_bytes()])])
     }
 
-    /// The statement's type, its only field, and that field's text.
+    /// Returns the message's type name, the name of its only field, and that field's value.
     fn parts(&self) -> (&'static str, &'static str, String) {
         match self {
             TypedMessage::CreatorConfig(hash) => {

@@ -18,7 +18,7 @@ impl ByteEncoding {
         if version <= FormatVersion::V1_1 { ByteEncoding::Base64 } else { ByteEncoding::Hex }
     }
 
-    /// Reads bytes of any length; an absent or empty text means none.
+    /// Decodes a byte field of any length. An absent or empty string yields no bytes.
     pub(crate) fn read(self, field: &'static str, text: Option<String>) -> Result<Vec<u8>, Error> {
         let text = text.unwrap_or_default();
         match self {
@@ -29,7 +29,7 @@ impl ByteEncoding {
         }
     }
 
-    /// Reads exactly `N` bytes. An absent or empty text means zeros.
+    /// Decodes a field of exactly `N` bytes. An absent or empty string yields zeros.
     pub(crate) fn read_fixed<const N: usize>(
         self,
         field: &'static str,
@@ -66,7 +66,7 @@ pub struct AddressText {
 }
 
 impl AddressText {
-    /// Reads 20 bytes of hex. An absent or empty text means no address.
+    /// Parses a 20-byte hex address. An absent or empty string means no address.
     pub(crate) fn read(field: &'static str, text: Option<String>) -> Result<AddressText, Error> {
         let text = text.unwrap_or_default();
         if text.is_empty() {
@@ -86,7 +86,7 @@ impl AddressText {
         &self.text
     }
 
-    /// The bytes to hash: 20, or none.
+    /// Returns the bytes to hash: the 20 address bytes, or none if there is no address.
     pub(crate) fn bytes(&self) -> &[u8] {
         self.address.as_ref().map_or(&[], |address| address.as_bytes().as_slice())
     }

@@ -1,4 +1,4 @@
-//! Node records (EIP-778, identity scheme "v4"). With them operators publish their nodes' public keys.
+//! Ethereum Node Records (EIP-778, identity scheme "v4"), which operators use to publish their nodes' public keys.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -12,7 +12,7 @@ use sha3::{Digest, Keccak256};
 use crate::error::{ENR_BYTES_MAX, EnrError};
 use crate::{NodeKey, NodePublicKey};
 
-/// A node record with a verified signature. Prints as it was read.
+/// An Ethereum Node Record with a verified signature. It is displayed exactly as it was read.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Enr {
     /// The node's public key.
@@ -25,7 +25,7 @@ pub struct Enr {
 }
 
 impl Enr {
-    /// Makes and signs a record with sequence number 0, as all nodes of a cluster do.
+    /// Creates and signs a record with sequence number 0, which all nodes of a cluster use.
     pub fn new(key: &NodeKey, ip: Option<Ipv4Addr>, tcp: Option<u16>) -> Enr {
         let public_key = key.public_key();
         let content = content(&public_key, ip, tcp);
@@ -35,11 +35,11 @@ impl Enr {
         Enr { public_key, ip, tcp, text }
     }
 
-    /// Finds the one record in a text as it arrives from another operator: with a label, in a chat's marks, quoted or wrapped. Its
-    /// signature shows that it is whole. Cluster files are hashed with the record's exact text, so they use [`FromStr`].
+    /// Extracts the single ENR from a message that another operator sent, ignoring labels, chat formatting, quotes and line wraps. The
+    /// signature proves that the record is intact. Cluster files hash the record's exact text, so they use [`FromStr`] instead.
     ///
     /// # Errors
-    /// The text has no valid record, or several.
+    /// The text contains no valid record, or several different ones.
     pub fn from_message(text: &str) -> Result<Enr, EnrError> {
         if let Ok(exact) = text.parse() {
             return Ok(exact);
@@ -92,7 +92,7 @@ impl fmt::Debug for Enr {
     }
 }
 
-/// The record with which this ASCII text begins. Its first bytes tell its length.
+/// Returns the record at the start of this ASCII text. The record's first bytes encode its length.
 fn first_record(text: &str) -> Result<&str, EnrError> {
     let head =
         URL_SAFE_NO_PAD.decode(text.get(..4).ok_or(EnrError::Incomplete)?).map_err(|_| EnrError::Base64)?;
@@ -104,7 +104,7 @@ fn first_record(text: &str) -> Result<&str, EnrError> {
     text.get(..(4 * bytes).div_ceil(3)).ok_or(EnrError::Incomplete)
 }
 
-/// The signed part: sequence number and pairs, sorted by key.
+/// Encodes the signed part of a record: the sequence number and the key-value pairs, sorted by key.
 fn content(public_key: &NodePublicKey, ip: Option<Ipv4Addr>, tcp: Option<u16>) -> Vec<u8> {
     let sequence_number = 0_u8;
     let mut content = alloy_rlp::encode(sequence_number);
@@ -128,7 +128,7 @@ fn digest(content: &[u8]) -> [u8; 32] {
     Keccak256::digest(rlp_list(content)).into()
 }
 
-/// Puts the header of a list before items that are already encoded.
+/// Prepends an RLP list header to items that are already encoded.
 fn rlp_list(items: &[u8]) -> Vec<u8> {
     let mut list = Vec::new();
     Header { list: true, payload_length: items.len() }.encode(&mut list);

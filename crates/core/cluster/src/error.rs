@@ -1,4 +1,4 @@
-//! Errors of cluster files, keys and options.
+//! Errors for invalid cluster files, keys and options.
 
 use std::fmt;
 
@@ -25,12 +25,12 @@ pub enum Error {
     FieldLength { field: &'static str, expected: usize },
     /// A field is longer than the format allows.
     TooLong { field: &'static str, limit: usize },
-    /// `num_validators` and `validators` of the definition differ.
+    /// The definition's `num_validators` does not match the length of its `validators` list.
     AddressCount { validators: u64, addresses: usize },
-    /// `num_validators` and `distributed_validators` differ.
+    /// `num_validators` does not match the length of the lock's `distributed_validators` list.
     ValidatorCount { announced: u64, found: usize },
 
-    /// The file was changed after it was made, or has fields of another version.
+    /// A stored hash does not match the content. The file was modified after it was created, or has fields of another version.
     HashMismatch { which: StoredHash, stored: Root, computed: Root },
     /// The cluster has no operators.
     NoOperators,
@@ -41,7 +41,7 @@ pub enum Error {
     Enr { operator: usize, problem: EnrError },
     /// Two operators have the same key. They would be one peer with two votes.
     SameNode { first: usize, second: usize },
-    /// The chain that wallet signatures must name is unknown.
+    /// The network is unknown, so there is no chain ID to check wallet signatures against.
     UnknownNetwork(Version),
     /// A wallet's signature is missing or wrong.
     WalletSignature { what: WalletSignature },
@@ -53,7 +53,7 @@ pub enum Error {
     /// The consensus protocol is unknown.
     ConsensusProtocol(String),
 
-    /// A validator has more or fewer shares than operators.
+    /// A validator's number of shares differs from the number of operators.
     ShareCount { validator: usize, found: usize, nodes: usize },
     /// A key occurs twice.
     DuplicateKey { validator: usize, key: eth::PublicKeyBytes },
@@ -61,7 +61,7 @@ pub enum Error {
     GroupKey { validator: usize, problem: bls::Error },
     /// A share's key is not a valid point.
     ShareKey { validator: usize, share: usize, problem: bls::Error },
-    /// The shares do not make up the validator's key.
+    /// The share keys do not combine to the validator's group key.
     Sharing { validator: usize, problem: bls::Error },
     /// The aggregate signature of the lock hash is wrong.
     SignatureAggregate { shares: usize },
@@ -69,7 +69,7 @@ pub enum Error {
     Registration { validator: usize, problem: RegistrationProblem },
     /// A deposit is wrong.
     Deposit { validator: usize, problem: DepositProblem },
-    /// The number of node signatures differs from that of the operators.
+    /// The number of node signatures differs from the number of operators.
     NodeSignatureCount { found: usize, nodes: usize },
     /// A node's signature of the lock hash is wrong.
     NodeSignature { operator: usize },
@@ -78,7 +78,7 @@ pub enum Error {
 
     /// A node key file has the wrong format.
     NodeKeyText,
-    /// The number in a node key file is out of range.
+    /// The secret in a node key file is not a valid secp256k1 scalar.
     NodeKeyRange,
     /// A node's public key is invalid.
     NodePublicKey,
@@ -89,19 +89,19 @@ pub enum Error {
     NodeCount(usize),
     /// The number of validators is out of range.
     NewValidatorCount(usize),
-    /// The number of addresses is neither one nor that of the validators.
+    /// Expected either one address, or one address per validator.
     NewAddressCount { what: &'static str, found: usize, validators: usize },
-    /// An address is zero. Its key does not exist, so funds sent there are lost.
+    /// An address is the zero address. Nobody has its key, so funds sent there are lost.
     ZeroAddress { what: &'static str },
     /// The text is not an address.
     Address(#[from] eth::HexError),
     /// The address has a wrong EIP-55 checksum.
     AddressChecksum(String),
-    /// The number of wallet addresses is neither zero nor that of the operators.
+    /// Expected either no wallet addresses, or one per operator.
     WalletCount { found: usize, nodes: usize },
     /// Operators' wallets are given, but no creator's wallet.
     NoCreator,
-    /// The number of node addresses is neither zero nor that of the nodes.
+    /// Expected either no node addresses, or one per node.
     EndpointCount { found: usize, nodes: usize },
     /// A deposit's amount is out of range.
     DepositAmount { gwei: u64, maximum_eth: u64 },
@@ -308,7 +308,7 @@ impl Explain for Error {
 }
 
 impl Error {
-    /// The error for a file of this kind that could not be read.
+    /// Converts a decoding or JSON error into an `Error`. `file` says which kind of file was being read.
     pub(crate) fn unread(file: &'static str, problem: NotJson) -> Error {
         match problem {
             NotJson::Text(problem) => Error::Text { file, problem },
@@ -330,7 +330,7 @@ pub enum EnrError {
     Base64,
     /// The text ends before the record does.
     Incomplete,
-    /// A text that should have one record has several.
+    /// The text contains several records, but only one was expected.
     Several,
     /// The record is longer than EIP-778 allows.
     TooLong,
@@ -392,14 +392,14 @@ impl fmt::Display for StoredHash {
     }
 }
 
-/// A wallet's signature in a definition.
+/// Identifies one of the wallet signatures in a definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WalletSignature {
     /// The creator's signature of the configuration.
     Creator,
-    /// The signature of the configuration by the operator at this position.
+    /// The config signature of the operator at this position.
     OperatorConfig(usize),
-    /// The signature of its node record by the operator at this position.
+    /// The ENR signature of the operator at this position.
     OperatorEnr(usize),
 }
 
@@ -413,16 +413,16 @@ impl fmt::Display for WalletSignature {
     }
 }
 
-/// The fault of a builder registration.
+/// Why a builder registration in a lock is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegistrationProblem {
     /// The file's version requires a registration, but it is missing.
     Missing,
-    /// It is for another validator.
+    /// The registration is for another validator.
     OtherValidator,
-    /// Its fee recipient is not that of the definition.
+    /// The registration's fee recipient differs from the definition's.
     FeeRecipient,
-    /// The validator did not sign it for this network.
+    /// The registration is not signed by the validator for this network.
     Signature,
 }
 
@@ -437,14 +437,14 @@ impl fmt::Display for RegistrationProblem {
     }
 }
 
-/// The fault of a deposit.
+/// Why a deposit in a lock is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DepositProblem {
-    /// It is for another validator.
+    /// The deposit is for another validator.
     OtherValidator,
-    /// Its withdrawal address is not that of the definition.
+    /// The deposit's withdrawal address differs from the definition's.
     Withdrawal,
-    /// The validator did not sign it for this network.
+    /// The deposit is not signed by the validator for this network.
     Signature,
 }
 

@@ -1,4 +1,5 @@
-//! A cluster file of either kind. Operators handle both and often do not know which one they have.
+//! Parses a file that may be either a cluster definition or a cluster lock. Operators handle both, and often do not know which one they
+//! have.
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -15,7 +16,7 @@ pub enum ClusterFile {
     Lock(Box<Lock>),
 }
 
-/// A field that only locks have.
+/// Detects a lock by its `cluster_definition` field, which definitions do not have.
 #[derive(Deserialize)]
 struct Mark {
     cluster_definition: Option<IgnoredAny>,
@@ -42,7 +43,7 @@ impl ClusterFile {
         }
     }
 
-    /// Writes the file.
+    /// Serializes the definition or lock as JSON.
     pub fn to_json(&self) -> Vec<u8> {
         match self {
             ClusterFile::Definition(definition) => definition.to_json(),

@@ -1,15 +1,15 @@
-//! Whether anybody may be told to make a deposit, and which one.
+//! Decides whether it is safe to advise a deposit, and which deposits are needed.
 //!
-//! A deposit cannot be taken back, so [`advise`] asks for one only if all of this holds:
+//! Deposits are irreversible, so [`advise`] recommends one only if all of these hold:
 //!
-//! 1. The chain is seen at a head that is fresh by the clock, and all beacon nodes with such a head agree.
-//! 2. No validator of the lock has, or will get, other withdrawal credentials than the lock names. Exempt is one that
-//!    needs no payment and has no deposit in the lock: its key was split, and it had its credentials before.
-//! 3. Enough nodes run this very lock and are able to do their duties.
-//! 4. The amount activates the validator, in whichever epochs the chain credits its deposits.
+//! 1. A beacon node has a head that is recent by the local clock, and all beacon nodes with such a head agree.
+//! 2. No validator in the lock has, or will get, withdrawal credentials that differ from the lock's. The exception is a validator that
+//!    needs no payment and has no deposit in the lock: its key was split, and it already had its credentials.
+//! 3. Enough nodes are running this exact lock and can perform their duties.
+//! 4. The amount activates the validator, regardless of the epochs in which the chain credits its deposits.
 //!
-//! The rules of the chain are `apply_pending_deposit`, `process_effective_balance_updates` and
-//! `is_eligible_for_activation_queue` of the Electra consensus specification.
+//! The relevant chain rules are `apply_pending_deposit`, `process_effective_balance_updates` and `is_eligible_for_activation_queue` in the
+//! Electra consensus specification.
 
 use std::collections::BTreeMap;
 
@@ -18,42 +18,42 @@ use eth::{DepositData, Hash32, Slot};
 use crate::deposit::{self, Balance};
 use crate::{Error, GroupKey, Lock};
 
-/// How many slots a head may be behind the clock. The block of the present slot may not be there yet, and the slot
-/// before it may be empty.
+/// How many slots a head may lag behind the clock. The current slot's block may not have arrived yet, and the previous slot may be empty.
 pub const MAX_HEAD_AGE: u64 = 2;
 
-/// A validator that the chain knows.
+/// A validator that is in the beacon chain's validator registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Registered {
-    /// Where its stake goes. Its first valid deposit has set them.
+    /// The validator's withdrawal credentials, as set by its first valid deposit.
     pub withdrawal_credentials: Hash32,
-    /// Its balance, as long as the chain has not found it eligible for activation.
+    /// The validator's balance while it is not yet eligible for activation. `None` once it is.
     pub waiting: Option<Balance>,
 }
 
-/// What one beacon node tells about the validators of a lock.
+/// One beacon node's view of a lock's validators and their pending deposits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Observation {
-    /// The slot of its head.
+    /// The slot of the beacon node's head.
     pub head: Slot,
-    /// The slot by this node's clock when the beacon node named its head.
+    /// The current slot by the local clock when the beacon node reported its head.
     pub present: Slot,
-    /// Whether its execution client has verified the head.
+    /// Whether the beacon node's execution client has verified the head.
     pub is_verified: bool,
-    /// Those of the lock's validators that are on the chain.
+    /// The lock's validators that are already on the chain.
     pub validators: BTreeMap<GroupKey, Registered>,
-    /// The queue of deposits, in its order; `None` if it is not known.
+    /// The pending deposits, in queue order. `None` if the queue is unknown.
     pub queue: Option<Vec<DepositData>>,
 }
 
 impl Observation {
-    /// Whether the beacon node can know recent deposits. A head in the future shows that one of the clocks is wrong.
+    /// Returns true if the head is verified and recent enough to reflect the latest deposits. A head in the future means that one of the
+    /// clocks is wrong.
     pub fn is_fresh(&self) -> bool {
         let allowed = self.present.0.saturating_sub(MAX_HEAD_AGE)..=self.present.0.saturating_add(1);
         self.is_verified && allowed.contains(&self.head.0)
     }
 
-    /// Whether the queue of deposits can change the advice. It has tens of megabytes, so it is fetched only then.
+    /// Returns true if the pending deposit queue can affect the advice. The queue is tens of megabytes, so it is only fetched in that case.
     pub fn needs_queue(&self, lock: &Lock) -> bool {
         let is_funded = |known: &Registered| known.waiting.is_none_or(|balance| balance.activates_with(&[]));
         !lock
@@ -63,24 +63,25 @@ impl Observation {
     }
 }
 
-/// What is known of an operator's node.
+/// What is known about whether an operator's node can run the lock's validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeState {
-    /// It is not connected, or has not told yet which lock it runs.
+    /// The node is not connected, or has not yet reported which lock it runs.
     Absent,
-    /// It runs another lock, and may lack the key shares of new validators.
+    /// The node runs a different lock, and may not have the new validators' key shares.
     OtherLock,
-    /// It runs the lock, and says that it cannot do its duties.
+    /// The node runs this lock, and reports that it cannot perform its duties.
     Unable,
-    /// It runs the lock, but does not tell whether it can do its duties: a validator client signs, or its program is another.
+    /// The node runs this lock, but does not report whether it can perform its duties, because it signs with an external validator client
+    /// or runs other software.
     Unreported,
-    /// It runs the lock, and says that it can do its duties.
+    /// The node runs this lock, and reports that it can perform its duties.
     Able,
 }
 
 impl NodeState {
-    /// Whether the node counts for [`has_enough_nodes`]. Whoever shows the advice has to name the nodes that are
-    /// [`NodeState::Unreported`], so that their operators are asked.
+    /// Returns true if the node counts towards [`has_enough_nodes`]. Code that displays the advice must list the [`NodeState::Unreported`]
+    /// nodes, so that the user can check with their operators.
     pub fn counts(self) -> bool {
         matches!(self, NodeState::Able | NodeState::Unreported)
     }
@@ -93,22 +94,23 @@ pub fn has_enough_nodes(lock: &Lock, nodes: &[NodeState]) -> bool {
     counted >= qbft::quorum(definition.operators.len()) && counted as u64 >= definition.threshold
 }
 
-/// What has to be paid so that all validators are activated.
+/// The deposits that are still needed to activate all of a lock's validators.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Advice {
     /// The validators without a valid deposit.
     pub unpaid: Vec<GroupKey>,
-    /// What each of them needs, in Gwei and in the order of payment.
+    /// The deposit amounts that each unpaid validator needs, in Gwei and in payment order.
     pub amounts: Vec<u64>,
-    /// The lock's deposits for them, one for each validator and distinct amount. They are verified.
+    /// The lock's verified deposits for the unpaid validators, one per validator and distinct amount.
     pub deposits: Vec<DepositData>,
     /// The validators whose deposits are not enough.
     pub top_ups: Vec<TopUp>,
-    /// How many validators have enough only with what is queued.
+    /// The number of validators that are fully funded only once their queued deposits are credited.
     pub queued: usize,
-    /// The validators with a queued deposit that the chain will drop for its signature.
+    /// The validators with a queued deposit that the chain will drop because its signature is invalid.
     pub dropped: Vec<GroupKey>,
-    /// The credentials that are not those of the lock, of validators that need no payment and have no deposit in the lock.
+    /// Withdrawal credentials that differ from the lock's, by validator. Only tolerated for validators that need no payment and have no
+    /// deposit in the lock.
     pub other_credentials: BTreeMap<GroupKey, Hash32>,
 }
 
@@ -124,39 +126,39 @@ impl Advice {
 pub struct TopUp {
     /// The validator.
     pub key: GroupKey,
-    /// Its balance and its queued deposits, in Gwei.
+    /// The validator's balance plus its queued deposits, in Gwei.
     pub paid: u64,
-    /// The smallest deposit of whole ETH that is sure to activate it, in Gwei.
+    /// The smallest whole-ETH deposit that is certain to activate the validator, in Gwei.
     pub missing: u64,
-    /// Whether it is on the chain. Otherwise its first deposit is still queued.
+    /// True if the validator is on the chain, and false if its first deposit is still queued.
     pub is_registered: bool,
 }
 
-/// Why nobody may be told to pay.
+/// Why no deposit can safely be advised.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Blocker {
     /// No beacon node has a verified head that is fresh.
     NoFreshHead,
-    /// The stakes of these validators go to these credentials, which are not those of the lock. That lasts for good.
+    /// These validators have withdrawal credentials that differ from the lock's, so their stake would go elsewhere. This is permanent.
     ForeignCredentials(BTreeMap<GroupKey, Hash32>),
-    /// Beacon nodes with fresh heads tell different things about the validators or their deposits.
+    /// Beacon nodes with fresh heads disagree about the validators or their deposits.
     Disagreement,
-    /// No beacon node with a fresh head tells the queue of deposits.
+    /// No beacon node with a fresh head returned the pending deposit queue.
     UnknownQueue,
     /// Too few nodes run the lock and are able to do their duties.
     TooFewNodes,
     /// The lock's deposit amounts cannot activate a validator.
     Amounts(Error),
-    /// The chain and the nodes allow the payments of this advice, but the lock lacks a valid deposit or a withdrawal address
-    /// for an unpaid validator. The advice has no deposits.
+    /// The chain and the nodes allow the payments in this advice, but the lock is missing a valid deposit or a withdrawal address for an
+    /// unpaid validator. The advice contains no deposits.
     NoDeposit(Box<Advice>),
 }
 
-/// Says what has to be paid for the validators of the lock. `nodes` has an entry for each operator, and `observations`
-/// one for each beacon node that has answered.
+/// Returns the deposits that the lock's validators still need. `nodes` has one entry per operator, and `observations` has one per beacon
+/// node that responded.
 ///
 /// # Errors
-/// Why nobody may be told to pay.
+/// Returns the reason why no deposit can safely be advised.
 pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) -> Result<Advice, Blocker> {
     let mut advice = Advice::default();
     let mut unpaid = Vec::new();
@@ -197,10 +199,10 @@ pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) ->
     Ok(Advice { deposits, ..advice })
 }
 
-/// What a validator will have when the chain has worked through its queue.
+/// A validator's funding state once the chain has processed its deposit queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Standing {
-    /// Its withdrawal credentials, if it has a valid deposit.
+    /// The validator's withdrawal credentials, if it has a valid deposit.
     credentials: Option<Hash32>,
     funds: Funds,
     has_dropped: bool,
@@ -214,7 +216,7 @@ enum Funds {
     Enough,
 }
 
-/// The standing of each validator, if it is the same at all beacon nodes that can know it.
+/// Returns each validator's funding state, provided that all beacon nodes with a fresh head agree on it.
 fn agreed_standings(lock: &Lock, observations: &[Observation]) -> Result<Vec<Standing>, Blocker> {
     let fresh: Vec<&Observation> = observations.iter().filter(|observed| observed.is_fresh()).collect();
     let first = fresh.first().ok_or(Blocker::NoFreshHead)?;
@@ -247,7 +249,7 @@ fn require_own_credentials(lock: &Lock, standings: &[Standing]) -> Result<(), Bl
     if foreign.is_empty() { Ok(()) } else { Err(Blocker::ForeignCredentials(foreign)) }
 }
 
-/// The standing of each validator of the lock, as one beacon node tells it.
+/// Returns the funding state of each of the lock's validators, according to one beacon node.
 fn standings(lock: &Lock, observed: &Observation) -> Vec<Standing> {
     let keys = || lock.validators.iter().map(|validator| validator.group_key);
     let mut queued: BTreeMap<GroupKey, Vec<&DepositData>> = keys().map(|key| (key, Vec::new())).collect();
@@ -292,7 +294,7 @@ fn standing(
     Standing { credentials: Some(validator.withdrawal_credentials), funds, has_dropped }
 }
 
-/// The lock's deposit of this amount, if the chain would take it and the stake would go to the lock's address.
+/// Returns the lock's deposit of this amount, if the chain would accept it and the stake would go to the lock's withdrawal address.
 fn signed_deposit(lock: &Lock, position: usize, amount: u64) -> Option<DepositData> {
     let validator = &lock.validators[position];
     let is_good = |signed: &DepositData| {

@@ -34,7 +34,7 @@ pub fn hash_bytes(bytes: &[u8]) -> [u8; 32] {
     walker.root()
 }
 
-/// Walks over an object's fields in order, collecting one chunk for each.
+/// Computes an object's hash tree root. Append the object's fields in order; each adds one chunk.
 ///
 /// ```
 /// let mut walker = cluster::hash::HashWalker::new();
@@ -55,7 +55,7 @@ pub struct HashWalker {
 pub struct Mark(usize);
 
 impl HashWalker {
-    /// A walker without fields.
+    /// Creates an empty walker.
     pub fn new() -> HashWalker {
         HashWalker::default()
     }
@@ -65,7 +65,7 @@ impl HashWalker {
         Mark(self.chunks.len())
     }
 
-    /// A byte string: no chunk when empty, otherwise one, padded on the right and without its length.
+    /// Appends a byte string without its length. An empty string adds no chunk. Any other adds one, padded on the right.
     pub fn put_bytes(&mut self, bytes: &[u8]) {
         match bytes.len() {
             0 => {}
@@ -78,10 +78,10 @@ impl HashWalker {
         }
     }
 
-    /// A byte string of a fixed length, padded on the **left** when shorter. `field` is for the error only.
+    /// Appends a fixed-length byte string, padded on the **left** if it is shorter. `field` is only used in the error.
     ///
     /// # Errors
-    /// [`Error::TooLong`]: there are more bytes than `length`.
+    /// [`Error::TooLong`]: there are more than `length` bytes.
     pub fn put_fixed(&mut self, field: &'static str, bytes: &[u8], length: usize) -> Result<(), Error> {
         let missing = length.checked_sub(bytes.len()).ok_or(Error::TooLong { field, limit: length })?;
         let mut padded = vec![0; missing];
@@ -90,10 +90,10 @@ impl HashWalker {
         Ok(())
     }
 
-    /// A byte string of at most `limit` bytes, with its length mixed in. `field` is for the error only.
+    /// Appends a byte string of at most `limit` bytes, with its length mixed in. `field` is only used in the error.
     ///
     /// # Errors
-    /// [`Error::TooLong`]: there are more; nothing was added.
+    /// [`Error::TooLong`]: there are more than `limit` bytes. Nothing is appended.
     pub fn put_byte_list(&mut self, field: &'static str, bytes: &[u8], limit: usize) -> Result<(), Error> {
         if bytes.len() > limit {
             return Err(Error::TooLong { field, limit });
@@ -104,20 +104,20 @@ impl HashWalker {
         Ok(())
     }
 
-    /// A number, little-endian.
+    /// Appends a little-endian integer.
     pub fn put_u64(&mut self, number: u64) {
         self.put_bytes(&number.to_le_bytes());
     }
 
-    /// A boolean.
+    /// Appends a boolean.
     pub fn put_bool(&mut self, value: bool) {
         self.put_bytes(&[u8::from(value)]);
     }
 
-    /// A list of at most `limit` numbers, packed. `field` is for the error only.
+    /// Appends a packed list of at most `limit` integers. `field` is only used in the error.
     ///
     /// # Errors
-    /// [`Error::TooLong`]: there are more; nothing was added.
+    /// [`Error::TooLong`]: there are more than `limit` integers. Nothing is appended.
     pub fn put_u64_list(&mut self, field: &'static str, numbers: &[u64], limit: usize) -> Result<(), Error> {
         if numbers.len() > limit {
             return Err(Error::TooLong { field, limit });
@@ -129,18 +129,18 @@ impl HashWalker {
         Ok(())
     }
 
-    /// Ends a container: all chunks since `start` become one.
+    /// Ends a container, replacing all chunks since `start` with their Merkle root.
     pub fn merkleize(&mut self, start: Mark) {
         let depth = depth_for(self.chunks.len() - start.0);
         let root = tree_root(&mut self.chunks[start.0..], depth);
         self.replace_since(start, root);
     }
 
-    /// Ends a list of `count` items, one chunk each, that may hold `limit`: all chunks since `start` become one.
-    /// `field` is for the error only.
+    /// Ends a list of `count` one-chunk items with capacity `limit`, replacing all chunks since `start` with the list's root. `field` is
+    /// only used in the error.
     ///
     /// # Errors
-    /// [`Error::TooLong`]: there are more items than that, or more chunks.
+    /// [`Error::TooLong`]: there are more than `limit` items or chunks.
     pub fn merkleize_list(
         &mut self,
         field: &'static str,
@@ -178,12 +178,12 @@ fn padded_right(bytes: &[u8]) -> Chunk {
     chunk
 }
 
-/// Levels of the smallest tree with that many leaves.
+/// Returns the depth of the smallest binary tree with at least `leaves` leaves.
 fn depth_for(leaves: usize) -> usize {
     leaves.max(1).next_power_of_two().trailing_zeros() as usize
 }
 
-/// The root of the tree over `leaves`, filled up with zeros on the right. Overwrites the leaves.
+/// Returns the Merkle root of `leaves`, padded with zeros on the right. Overwrites the leaves.
 fn tree_root(leaves: &mut [Chunk], depth: usize) -> Chunk {
     if leaves.is_empty() {
         return ZERO_SUBTREE[depth];

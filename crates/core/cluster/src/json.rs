@@ -1,4 +1,4 @@
-//! JSON with the indentation of cluster files: one space a level, no newline at the end.
+//! Writes JSON in the style of cluster files: one space of indentation per level, and no trailing newline.
 
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// Bytes of a signature: `R(32) ‖ S(32) ‖ V(1)`.
+/// The length of a signature in bytes: `R(32) ‖ S(32) ‖ V(1)`.
 pub const SIGNATURE_LENGTH: usize = 65;
 
 const NO_OPPOSITE: &str = "nobody can find a key that is the negative of its own hash";
@@ -23,18 +23,18 @@ const NO_OPPOSITE: &str = "nobody can find a key that is the negative of its own
 pub struct NodeKey(SecretKey);
 
 impl NodeKey {
-    /// The key with this number, big-endian.
+    /// Creates a key from a big-endian scalar.
     ///
     /// # Errors
-    /// [`Error::NodeKeyRange`]: the number is zero, or not below the curve's order.
+    /// [`Error::NodeKeyRange`]: the scalar is zero, or not below the curve's order.
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<NodeKey, Error> {
         SecretKey::from_secret_bytes(*bytes).map(NodeKey).map_err(|_| Error::NodeKeyRange)
     }
 
-    /// The key of a `charon-enr-private-key` file: 64 hex digits. Ignores white space around them.
+    /// Parses the 64 hex digits of a `charon-enr-private-key` file, ignoring surrounding whitespace.
     ///
     /// # Errors
-    /// [`Error::NodeKeyText`] and [`Error::NodeKeyRange`]: the text is damaged, or from another file.
+    /// [`Error::NodeKeyText`] and [`Error::NodeKeyRange`]: the text is damaged, or from another kind of file.
     pub fn from_text(text: &str) -> Result<NodeKey, Error> {
         let mut bytes = Zeroizing::new([0; 32]);
         const_hex::decode_to_slice(text.trim(), bytes.as_mut_slice()).map_err(|_| Error::NodeKeyText)?;
@@ -62,7 +62,7 @@ impl NodeKey {
         Zeroizing::new(const_hex::encode(self.to_bytes().as_slice()))
     }
 
-    /// The secret number, big-endian.
+    /// Returns the secret scalar, big-endian.
     pub fn to_bytes(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(self.0.to_secret_bytes())
     }
@@ -72,12 +72,12 @@ impl NodeKey {
         NodePublicKey(self.0.public_key())
     }
 
-    /// The second identity of this node, under which it visits nodes that may have another lock.
+    /// Derives this node's second identity key, which it uses to connect to nodes that may be running a different lock.
     pub fn visitor(&self) -> NodeKey {
         NodeKey(self.0.add_tweak(&self.public_key().visitor_tweak()).expect(NO_OPPOSITE))
     }
 
-    /// Signs the digest itself: RFC 6979 nonce, low S, V 0 or 1.
+    /// Signs `digest` without hashing it again. Uses an RFC 6979 nonce and a low S, and V is 0 or 1.
     pub fn sign(&self, digest: &[u8; 32]) -> [u8; SIGNATURE_LENGTH] {
         let digest = Message::from_digest(*digest);
         let signature = RecoverableSignature::sign_ecdsa_recoverable(digest, &self.0);

@@ -20,11 +20,11 @@ pub use verify::{CHECKS, Check};
 /// A cluster lock of any version, as read from its file. Trust it only after [`Lock::verify`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lock {
-    /// The definition.
+    /// The cluster definition that this lock was created from.
     pub definition: Definition,
     /// The validators, in the order of the definition's addresses.
     pub validators: Vec<Validator>,
-    /// The sum of all shares' BLS signatures of the lock hash.
+    /// The aggregate of every key share's BLS signature over the lock hash.
     pub signature_aggregate: Vec<u8>,
     /// The stored hash of definition and validators: the cluster's identity.
     pub lock_hash: Root,
@@ -37,29 +37,29 @@ pub struct Lock {
 pub struct Validator {
     /// The validator's key on the beacon chain.
     pub group_key: GroupKey,
-    /// Its share keys, by share number minus one.
+    /// The validator's share keys. Share number `i` is at index `i - 1`.
     pub shares: Vec<ShareKey>,
     /// The fee recipient, as in the definition.
     pub fee_recipient: Option<Address>,
     /// The withdrawal address, as in the definition.
     pub withdrawal: Option<Address>,
-    /// Signed deposits that can activate it (v1.6 and later; one before v1.8).
+    /// Signed deposits that can activate the validator (v1.6 and later; only one before v1.8).
     pub deposits: Vec<DepositData>,
-    /// Its pre-signed registration with builders (v1.7 and later).
+    /// The validator's pre-signed builder registration (v1.7 and later).
     pub builder_registration: Option<SignedValidatorRegistration>,
 }
 
-/// The keys of one validator, decoded and checked to be points.
+/// One validator's public keys, decoded and checked to be valid curve points.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidatorKeys {
     /// The validator's key.
     pub group: GroupPublicKey,
-    /// Its share keys, by share number minus one.
+    /// The validator's share keys. Share number `i` is at index `i - 1`.
     pub shares: Vec<SharePublicKey>,
 }
 
 impl Lock {
-    /// Makes a lock with its hash, for shares and nodes to sign.
+    /// Creates a lock that is hashed, but not yet signed by the key shares and nodes.
     ///
     /// # Errors
     /// A field does not fit the format: see [`Lock::compute_hash`].
@@ -89,7 +89,7 @@ impl Lock {
         Root(crate::hash::hash_bytes(&shares.flat_map(|share| share.0.0).collect::<Vec<u8>>()))
     }
 
-    /// Writes the lock file.
+    /// Serializes the lock as the JSON of a lock file.
     pub fn to_json(&self) -> Vec<u8> {
         to_json(&LockText::from(self))
     }
@@ -102,10 +102,10 @@ impl Lock {
         self.definition.nodes()
     }
 
-    /// The number of the shares that the node with this key holds.
+    /// Returns the share index of the node with this key.
     ///
     /// # Errors
-    /// [`Error::NotAnOperator`]: the key is not of this cluster. Other errors are those of [`Lock::operators`].
+    /// [`Error::NotAnOperator`]: the key does not belong to this cluster. Other errors are those of [`Lock::operators`].
     pub fn share_index(&self, node: &NodePublicKey) -> Result<ShareIndex, Error> {
         self.definition.share_index(node)
     }

@@ -7,7 +7,7 @@ use eth::{Epoch, Fork, Genesis, KnownChain, Preset, Root, ScheduledFork, Spec, V
 /// The properties of a chain that cluster files depend on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// The name in deposit files and flags.
+    /// The network's name, as used in deposit files and CLI flags.
     pub name: Cow<'static, str>,
     /// The genesis fork version. It identifies the chain in cluster files and is part of deposit and registration
     /// domains.
@@ -20,7 +20,7 @@ pub struct Network {
     pub genesis_time: u64,
 }
 
-/// The chain of `phalanx rehearsal`. Each run has a genesis of its own, so this time only dates builder registrations.
+/// The network of `phalanx rehearsal`. Each run has its own genesis, so the genesis time here only dates builder registrations.
 pub const REHEARSAL: Network = known("rehearsal", [0, 0x72, 0x65, 0x68], [3, 0, 0, 1], 1337, 1_700_000_000);
 
 /// The networks known by name.
@@ -34,7 +34,7 @@ pub const KNOWN: [Network; 7] = [
     REHEARSAL,
 ];
 
-/// From the networks' `genesis_validators_root.txt` (github.com/eth-clients).
+/// The genesis validators roots by network name, from each network's `genesis_validators_root.txt` (github.com/eth-clients).
 const GENESIS_VALIDATORS_ROOTS: [(&str, Root); 4] = [
     ("mainnet", root("4b363db94e286120d76eb905340fdd4e54bfe9f06bf33ff6cf5ad27f511bfe95")),
     ("goerli", root("043db0d9a83813551ee2f33450d23797757d430911a9320530ad8a0eabc43efb")),
@@ -95,8 +95,8 @@ impl Network {
         KNOWN.into_iter().find(|network| network.name == name)
     }
 
-    /// Whether this program can run its validators. Gnosis's chains have containers of other sizes, so the program only
-    /// reads their cluster files.
+    /// Returns true if Phalanx can run validators on this network. The Gnosis chains use different container sizes, so Phalanx can only
+    /// read their cluster files.
     pub fn can_be_run(&self) -> bool {
         !matches!(&*self.name, "gnosis" | "chiado")
     }
@@ -110,7 +110,7 @@ impl Network {
         }
     }
 
-    /// The hash tree root of the validators at genesis, if known. Slashing-protection histories name it.
+    /// Returns the network's genesis validators root, if known. Slashing protection interchange files contain it.
     pub fn genesis_validators_root(&self) -> Option<Root> {
         let (_, root) = GENESIS_VALIDATORS_ROOTS.into_iter().find(|(name, _)| *name == self.name)?;
         KNOWN.contains(self).then_some(root)

@@ -7,9 +7,9 @@ use crate::{Definition, Enr, Error, NodePublicKey};
 /// An operator's node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operator {
-    /// The node's record.
+    /// The node's ENR.
     pub enr: Enr,
-    /// The node's key, from the record.
+    /// The node's public key, taken from its ENR.
     pub public_key: NodePublicKey,
 }
 
@@ -32,11 +32,11 @@ impl Definition {
         Ok(nodes)
     }
 
-    /// The number of shares that make a signature, checked to be high enough to prevent two conflicting signatures.
+    /// Returns the signing threshold, after checking that it is high enough to prevent two conflicting signatures.
     ///
     /// # Errors
-    /// [`Error::Threshold`]: the threshold is too low, or higher than the number of nodes. [`Error::NoOperators`]: the
-    /// definition has no operators.
+    /// [`Error::Threshold`]: the threshold is too low, or higher than the number of nodes. [`Error::NoOperators`]: the definition has no
+    /// operators.
     pub fn signing_threshold(&self) -> Result<u8, Error> {
         let nodes = self.operators.len();
         let minimum = qbft::minimum_threshold(nodes);
@@ -49,10 +49,10 @@ impl Definition {
         }
     }
 
-    /// The number of the shares that the node with this key holds: its operator's position plus one.
+    /// Returns the share index of the node with this key, which is its operator's position plus one.
     ///
     /// # Errors
-    /// [`Error::NotAnOperator`]: the key is not of this cluster. Other errors are those of [`Definition::nodes`].
+    /// [`Error::NotAnOperator`]: the key does not belong to this cluster. Other errors are those of [`Definition::nodes`].
     pub fn share_index(&self, node: &NodePublicKey) -> Result<ShareIndex, Error> {
         self.nodes()?
             .iter()

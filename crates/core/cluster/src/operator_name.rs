@@ -1,14 +1,14 @@
-//! How people see an operator, in every command, in the log and on the dashboard.
+//! Formats operator names consistently for commands, the log and the dashboard.
 
 use std::fmt;
 
-/// The most characters of a nickname that are shown.
+/// The maximum number of nickname characters that are displayed.
 const NICKNAME: usize = 32;
 
-/// An operator for people: `operator 2 (anna, iron-horse)`.
+/// An operator's display name, such as `operator 2 (anna, iron-horse)`.
 ///
-/// The number is the position in the cluster files, from 0, as in `--p2p-peers` and in `node0`. It always comes first, since a
-/// node chooses its nickname itself and may take that of another. A share number is never shown in its place.
+/// The number is the zero-based position in the cluster files, as in `--p2p-peers` and `node0`. It always comes first, because each node
+/// chooses its own nickname and could copy another's. A share number is never shown in its place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorName {
     position: usize,
@@ -17,23 +17,23 @@ pub struct OperatorName {
 }
 
 impl OperatorName {
-    /// The operator at this position, from 0.
+    /// Returns the name of the operator at this zero-based position.
     pub fn at(position: impl Into<usize>) -> OperatorName {
         OperatorName { position: position.into(), nickname: String::new(), peer_name: String::new() }
     }
 
-    /// The operator that holds the shares with this number, from 1.
+    /// Returns the name of the operator that holds this one-based share number.
     pub fn of_share(number: impl Into<usize>) -> OperatorName {
         OperatorName::at(number.into().saturating_sub(1))
     }
 
-    /// The position, from 0.
+    /// Returns the operator's zero-based position.
     pub fn position(&self) -> usize {
         self.position
     }
 
-    /// With the nickname that its node has told, which may be empty. Only letters, digits and `-_.@'` are kept, with single spaces
-    /// for the rest, so that a nickname cannot imitate the text around it.
+    /// Adds the nickname that the operator's node reported, which may be empty. Only letters, digits and `-_.@'` are kept, and other
+    /// characters become single spaces, so that a nickname cannot imitate the surrounding text.
     #[must_use]
     pub fn nickname(self, nickname: &str) -> OperatorName {
         let is_kept = |character: char| character.is_alphanumeric() || "-_.@'".contains(character);
@@ -42,7 +42,7 @@ impl OperatorName {
         OperatorName { nickname: words.join(" ").chars().take(NICKNAME).collect(), ..self }
     }
 
-    /// With the name that its node has in the labels of metrics.
+    /// Adds the peer name that identifies the operator's node in metric labels.
     #[must_use]
     pub fn peer_name(self, peer_name: &str) -> OperatorName {
         OperatorName { peer_name: peer_name.to_owned(), ..self }

@@ -89,8 +89,8 @@ pub enum Signed {
     BuilderRequest(BuilderRequestAuth),
 }
 
-/// A *seat* identifies one signature within a duty. A validator usually signs once in a duty, and so has one seat. A validator has several
-/// seats if it is in several sync subcommittees, or sends requests to several builders.
+/// Identifies one signature within a duty. A validator usually signs once per duty, and so has one assignment. It has several if it is in
+/// several sync subcommittees, or sends requests to several builders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Assignment {
     /// The validator.
@@ -175,7 +175,8 @@ impl Signed {
         }
     }
 
-    /// Returns this signature's [`Assignment`]. A validator can have several signatures in one duty, and the seat identifies each of them.
+    /// Returns the [`Assignment`] of this message for the validator `key`. It distinguishes the signatures of a validator that signs
+    /// several times in one duty.
     pub fn assignment(&self, key: GroupKey) -> Assignment {
         let subcommittee = match self {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,

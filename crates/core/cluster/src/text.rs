@@ -14,16 +14,17 @@ use std::borrow::Cow;
 use error_help::{Explain, Explanation};
 use serde::de::DeserializeOwned;
 
-/// The most characters of foreign text that a message repeats.
+/// The maximum number of characters of untrusted text that a message quotes.
 const SHOWN: usize = 200;
 
-/// A file's text encoding is unknown. The program never guesses it, because a wrong guess would give another password.
+/// The error for a file whose text encoding is unknown. Phalanx never guesses the encoding, because a wrong guess would yield a different
+/// password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum NotText {
     /// Neither UTF-8 nor marked as UTF-16, for example a Windows code page.
     Encoding {
-        /// The first such line, from 1.
+        /// The first line that is not valid UTF-8, counting from 1.
         line: usize,
     },
     /// Marked as UTF-16, but not valid UTF-16.
@@ -53,8 +54,8 @@ pub enum NotJson {
     /// The text encoding is unknown.
     #[error(transparent)]
     Text(#[from] NotText),
-    /// The fault and its position. The message repeats no text of the file, because an operator may have named the
-    /// password file by mistake.
+    /// The JSON error and its position. The message never quotes the file, because an operator may have passed the password file by
+    /// mistake.
     #[error("{0}")]
     Shape(String),
 }
@@ -87,7 +88,7 @@ pub fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, NotJson> {
     })
 }
 
-/// Foreign text made safe for a message: one line of at most 200 characters, without control characters.
+/// Sanitises untrusted text for use in a message: one line of at most 200 characters, without control characters.
 pub fn shown(text: &str) -> String {
     let mut line = String::new();
     for (count, character) in text.chars().enumerate() {
@@ -121,7 +122,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     if rest.is_empty() { Ok(text) } else { Err(NotText::Utf16) }
 }
 
-/// Removes the file's text from a message of serde such as `invalid type: string "…", expected u64 at line 1 column 9`.
+/// Strips the quoted file content from a serde error such as `invalid type: string "…", expected u64 at line 1 column 9`.
 fn without_value(message: &str) -> Cow<'_, str> {
     const BEGINS: &str = "string \"";
     const ENDS: &str = "\", expected ";

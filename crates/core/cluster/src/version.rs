@@ -7,7 +7,7 @@ use crate::Error;
 
 /// A version of the cluster file format. Later versions compare greater.
 ///
-/// Versions differ in the fields a file has, in how bytes are written and in what is hashed how.
+/// Versions differ in which fields a file has, how bytes are encoded, and how fields are hashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FormatVersion {
     /// The first version.
@@ -18,21 +18,21 @@ pub enum FormatVersion {
     V1_2,
     /// Hashes by SSZ's rules; wallets' signatures can be checked.
     V1_3,
-    /// Names the creator.
+    /// Adds the creator.
     V1_4,
     /// Gives each validator its own addresses.
     V1_5,
-    /// Holds a signed deposit for each validator.
+    /// Adds a signed deposit for each validator.
     V1_6,
-    /// Holds builder registrations and nodes' signatures.
+    /// Adds builder registrations and node signatures.
     V1_7,
-    /// Holds several deposits for each validator.
+    /// Allows several deposits for each validator.
     V1_8,
-    /// Names the consensus protocol.
+    /// Adds the consensus protocol.
     V1_9,
-    /// Names the gas limit, and whether validators compound.
+    /// Adds the gas limit, and whether validators compound.
     V1_10,
-    /// Takes several signatures from one smart-contract wallet.
+    /// Allows several signatures from one smart-contract wallet.
     V1_11,
 }
 

@@ -1,8 +1,8 @@
-//! Counts, durations and amounts in messages for people.
+//! Formats counts, durations and amounts for user-facing messages.
 
 pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
 
-/// The number with its noun: `1 validator`, `3 validators`. The noun has to form its plural with an `s`.
+/// Formats a count with its noun: `1 validator`, `3 validators`. The noun must form its plural with an `s`.
 pub fn count(number: impl TryInto<u64>, noun: &str) -> String {
     match number.try_into().unwrap_or(u64::MAX) {
         1 => format!("1 {noun}"),
@@ -10,7 +10,8 @@ pub fn count(number: impl TryInto<u64>, noun: &str) -> String {
     }
 }
 
-/// A duration in the largest unit of which it has two, or exactly one. It is rounded down, so it promises no more time than there is.
+/// Formats a duration in the largest unit that fits at least twice, or exactly once. Rounds down, so it never promises more time than there
+/// is.
 pub fn duration(seconds: u64) -> String {
     let fits = |(unit, _): &(u64, &str)| seconds >= 2 * unit || seconds == *unit;
     let larger = [(86_400, "day"), (3_600, "hour"), (60, "minute")].into_iter().find(fits);
@@ -18,12 +19,12 @@ pub fn duration(seconds: u64) -> String {
     count(seconds / unit, name)
 }
 
-/// An amount of Gwei in ETH, exactly and without the unit.
+/// Formats an amount of Gwei as an exact number of ETH, without the unit.
 pub fn eth(gwei: u64) -> String {
     with_decimals(gwei, 9).trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-/// A gain or loss of Gwei in ETH without the unit, cut after 1 to 9 decimals.
+/// Formats a gain or loss in Gwei as ETH without the unit, truncated to `decimals` places (1 to 9).
 pub fn eth_cut(gwei: i64, decimals: usize) -> String {
     format!("{}{}", if gwei < 0 { "-" } else { "" }, with_decimals(gwei.unsigned_abs(), decimals))
 }

@@ -1,15 +1,15 @@
-//! Parallel work. This crate starts no threads; the caller provides them.
+//! An interface for running work in parallel. This crate starts no threads; the caller provides them.
 
 use std::sync::OnceLock;
 
-/// The caller's threads.
+/// A thread pool that the caller provides for parallel work.
 pub trait Workers: Sync {
     /// Calls `work` once for each number below `pieces`, in any order and on any thread. Returns when all calls are
     /// done.
     fn run_all(&self, pieces: usize, work: &(dyn Fn(usize) + Sync));
 }
 
-/// Runs one piece after the other on the calling thread.
+/// A `Workers` implementation that runs all pieces in order on the calling thread.
 #[derive(Clone, Copy, Debug)]
 pub struct Sequential;
 

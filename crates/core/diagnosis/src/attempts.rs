@@ -1,9 +1,10 @@
-//! The result of each party's latest attempt at each kind of work.
+//! Remembers the result of each component's latest attempt at each kind of work.
 //!
-//! One validator proposes about every 140 days, so time says nothing about a fault on a block's way. A failure stays until the party
-//! succeeds, the party is removed, or the operator dismisses the failure. Only findings depend on it: no duty does, and no readiness.
+//! A validator proposes only about every 140 days, so the passing of time does not show that a block production fault is fixed. A failure
+//! stays until the component succeeds or is removed, or the operator dismisses the failure. This affects only findings, never duties or
+//! readiness.
 //!
-//! The node stores the attempts as JSON, so the names of fields and variants never change.
+//! The node stores the attempts as JSON, so the serialized names of fields and variants must never change.
 
 #[cfg(test)]
 mod tests;
@@ -16,10 +17,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::gloas::Gap;
 use crate::history::Stall;
 
-/// The most attempts that are kept. A cluster of ten with all its parties has fewer than 200.
+/// The maximum number of attempts that are kept. A ten-node cluster with all its components has fewer than 200.
 const MOST_ATTEMPTS: usize = 1_024;
 
-/// Who has made an attempt. Parties go by their names, because their positions change with the settings.
+/// The component that made an attempt. Components are identified by name, because their positions change with the settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Component {
@@ -33,66 +34,66 @@ pub enum Component {
     ValidatorClient,
     /// A node of the cluster.
     Peer(String),
-    /// A builder that this node asks.
+    /// One of this node's configured builders.
     Builder(String),
-    /// All builders that this node asks.
+    /// All of this node's configured builders together.
     Builders(Vec<String>),
 }
 
-/// What a party has attempted.
+/// The kind of work that a component attempted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
-    /// Its part of a duty.
+    /// Performing the component's part of a duty.
     Duty(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
-    /// To publish a block or a payload.
+    /// Publishing a block or a payload.
     Publishing(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
-    /// To sign this kind of message under Gloas.
+    /// Signing the named kind of Gloas message.
     Message(String),
-    /// To bid for a block.
+    /// Bidding for a block.
     Bids,
-    /// To pay a block's fees.
+    /// Paying a block's fees.
     Fees,
 }
 
-/// How an attempt has failed.
+/// How an attempt failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fault {
-    /// The chain lacks the duty.
+    /// The duty was missed: its result is not on the chain.
     Missed(Miss),
-    /// A beacon node has built no good block.
+    /// A beacon node failed to build a good block.
     Building(BuildFault),
-    /// A beacon node has not accepted a block or a payload.
+    /// A beacon node did not accept a block or a payload.
     Publishing {
-        /// The HTTP status, if it has responded.
+        /// The HTTP status, or `None` if the beacon node did not respond.
         status: Option<u16>,
     },
-    /// The party's signature was due, and has not come.
+    /// The component's signature was due, but never arrived.
     Unsigned,
     /// A block was built without the builders' bids.
     Bids(LostBids),
-    /// A block has not paid its fees in full.
+    /// A block did not pay its fees in full.
     Fees(FeeLoss),
-    /// A real duty has shown that the party is not ready for Gloas.
+    /// A real duty showed that the component is not ready for Gloas.
     Gloas(Vec<Gap>),
 }
 
-/// Why the chain lacks a duty.
+/// Why a duty was missed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Miss {
-    /// The engine has named the reason with this code.
+    /// The engine reported the reason with this code.
     Reason(String),
-    /// The duty has not passed this step.
+    /// The duty got stuck at this step.
     Stalled(Stall),
-    /// It was published.
+    /// The duty's result was published, but not included on the chain.
     LeftOut,
-    /// The block was published only so many milliseconds into its slot.
+    /// The block was published late, this many milliseconds into its slot.
     Late(i64),
-    /// Too few nodes were connected in its slot.
+    /// Too few nodes were connected during the duty's slot.
     TooFewNodes,
-    /// Only the accounts show the loss.
+    /// This node never saw the duty. Only the reward accounts show the loss.
     Unseen,
 }
 
@@ -100,23 +101,23 @@ pub enum Miss {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BuildFault {
-    /// The beacon node has answered with an error, or not at all.
+    /// The beacon node returned an error, or did not respond.
     NoBlock,
-    /// It has taken so many milliseconds.
+    /// The block took too long to build: this many milliseconds.
     Slow(i64),
     /// The block has no transactions.
     Empty,
-    /// The block pays another address.
+    /// The block has the wrong fee recipient.
     FeeRecipient,
 }
 
-/// Why a block was built without the bids of builders that the node should ask.
+/// Why a block was built without bids from the node's configured builders.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LostBids {
-    /// Too few nodes had signed the requests to the builders with these names.
+    /// Too few nodes signed the bid requests for the named builders.
     Unsigned(Vec<String>),
-    /// The beacon node gave a usable block only when the request named no builder.
+    /// The beacon node returned a usable block only when the request listed no builders.
     Spoiled,
 }
 
@@ -124,36 +125,37 @@ pub enum LostBids {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeLoss {
-    /// They have gone to another address.
+    /// The fees went to a different address.
     Diverted,
-    /// The block has paid much less than this node's own would have.
+    /// The block paid much less than a locally built one would have.
     Underpaid,
-    /// The block has no transactions, or the chain has gone on without its payload.
+    /// The block has no transactions, or the chain continued without its payload.
     Missing,
-    /// The builder with this name has paid less than it promised.
+    /// The named builder paid less than it promised.
     BrokenPromise(String),
 }
 
-/// A party's latest attempt at one kind of work.
+/// A component's latest attempt at one kind of work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// Who has made it.
+    /// The component that made the attempt.
     #[serde(rename = "party")]
     pub component: Component,
     /// What was attempted.
     pub work: Work,
-    /// The slot of its duty.
+    /// The slot of the duty that the attempt belongs to.
     pub slot: Slot,
-    /// `None` if it has succeeded.
+    /// How the attempt failed, or `None` if it succeeded.
     pub fault: Option<Fault>,
-    /// How many attempts in a row had failed before it.
+    /// The number of consecutive failures before this attempt.
     pub failures_before: u8,
-    /// Whether the operator's word or the party's removal has ended the failure.
+    /// True if the failure was cleared, either by the operator or because the component was removed.
     pub is_dismissed: bool,
 }
 
 impl Attempt {
-    /// Whether the operator has to know of it. A healthy cluster loses single duties of the frequent kinds.
+    /// Returns true if this failure should be reported to the operator. Frequent duties must fail several times in a row, because even a
+    /// healthy cluster misses one occasionally.
     pub fn is_failure(&self) -> bool {
         let tolerated = match self.work {
             Work::Duty(DutyKind::SyncMessage) => 5,
@@ -163,18 +165,19 @@ impl Attempt {
         self.has_open_fault() && self.failures_before >= tolerated
     }
 
-    /// Whether it has failed, and nothing has ended that.
+    /// Returns true if the attempt failed and the failure has not been dismissed.
     pub fn has_open_fault(&self) -> bool {
         self.fault.is_some() && !self.is_dismissed
     }
 }
 
-/// The latest attempts of all parties.
+/// The latest attempt of each component at each kind of work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attempts(Vec<Attempt>);
 
 impl Attempts {
-    /// Takes what an earlier run has stored. An attempt after `last` comes of a wrong clock, and would hide all real ones.
+    /// Restores the attempts that an earlier run stored. Attempts after slot `last` are dropped: they come from a wrong clock, and would
+    /// mask all real ones.
     pub fn restore(stored: Vec<Attempt>, last: Slot) -> Attempts {
         let mut attempts = Attempts::default();
         for attempt in stored.into_iter().take(MOST_ATTEMPTS) {
@@ -190,17 +193,17 @@ impl Attempts {
         &self.0
     }
 
-    /// The attempts of which the operator has to know.
+    /// Returns the failed attempts that should be reported to the operator.
     pub fn failures(&self) -> impl Iterator<Item = &Attempt> {
         self.0.iter().filter(|attempt| attempt.is_failure())
     }
 
-    /// The party's latest attempt at this work.
+    /// Returns the component's latest attempt at this kind of work.
     pub fn latest(&self, component: &Component, work: &Work) -> Option<&Attempt> {
         self.0.iter().find(|attempt| attempt.component == *component && attempt.work == *work)
     }
 
-    /// Takes a result. It corrects an earlier one of the same slot, and does not count if a later slot has one.
+    /// Records the result of an attempt. It overwrites a result for the same slot, and is ignored if a later slot already has one.
     pub fn note(&mut self, component: Component, work: Work, slot: Slot, fault: Option<Fault>) {
         let Some(latest) = self.0.iter_mut().find(|known| known.component == component && known.work == work)
         else {
@@ -224,7 +227,7 @@ impl Attempts {
         latest.fault = fault;
     }
 
-    /// Ends the failures to which this applies. The party's next failure counts again.
+    /// Dismisses the failures that match `applies`. A component's next failure counts again.
     pub fn dismiss(&mut self, applies: impl Fn(&Attempt) -> bool) {
         for attempt in &mut self.0 {
             if attempt.fault.is_some() && applies(attempt) {
@@ -233,7 +236,7 @@ impl Attempts {
         }
     }
 
-    /// The latest slot for which this node's missing signature is dismissed. The peers then dismiss it too.
+    /// Returns the latest slot for which a missing signature of this node has been dismissed. Peers then dismiss that failure too.
     pub fn repaired_slot(&self) -> Option<Slot> {
         self.0
             .iter()

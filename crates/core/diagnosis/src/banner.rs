@@ -14,29 +14,29 @@ use crate::readiness::Readiness;
 use crate::status::{ClusterState, Finding, Level, NodeStatus, Subject, Verdict};
 use crate::words::sentence;
 
-/// Whether the validators are earning, and what is wrong.
+/// The status summary: a headline that says whether the validators are earning, and a list of problems.
 #[derive(Clone, Debug, Serialize)]
 pub struct Banner {
     /// The state of the cluster in one line.
     pub headline: String,
-    /// The worst comes first.
+    /// The problems to show under the headline, worst first.
     pub problems: Vec<Problem>,
 }
 
-/// One entry under the headline.
+/// One problem listed under the banner's headline.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Problem {
-    /// What it is about.
+    /// What the problem is about.
     pub key: Subject,
-    /// How urgent it is.
+    /// How urgent the problem is.
     pub severity: Severity,
     /// What is wrong, as a sentence. Empty if the headline already says so.
     pub cause: String,
-    /// What it costs, as a sentence. May be empty.
+    /// What the problem costs, as a sentence. May be empty.
     pub consequence: String,
-    /// When it began, in Unix seconds.
+    /// When the problem started, in Unix seconds.
     pub since_s: Option<u64>,
-    /// The next step. Empty if there is none, or if an earlier problem has the same.
+    /// The operator's next step. Empty if there is none, or if an earlier problem already shows the same step.
     pub help: String,
 }
 
@@ -56,7 +56,7 @@ pub enum Severity {
 }
 
 impl Banner {
-    /// The banner of a node of any release.
+    /// Builds the banner from a node's status. The node may run any release.
     pub fn of(status: &NodeStatus) -> Banner {
         let mut banner = match status.verdict.tasks {
             Some(_) => Banner::of_findings(status),
@@ -108,7 +108,8 @@ impl Banner {
         Banner { headline, problems }
     }
 
-    /// Releases up to 0.5.0 report no causes and no tasks, and the first one reports only whether it is ready.
+    /// Builds the banner for a node that runs 0.5.0 or earlier. Those releases report no causes or tasks, and the first reports only
+    /// whether it is ready.
     fn of_release_without_findings(status: &NodeStatus) -> Banner {
         let NodeStatus { verdict, ready, .. } = status;
         let entry = |severity, text: &str| Problem { severity, cause: text.to_owned(), ..Problem::default() };
@@ -152,7 +153,7 @@ impl Problem {
     }
 }
 
-/// Whether the finding names one of the failures that have brought the cluster down.
+/// Returns true if the cluster is down and this finding is one of the failures that caused it.
 fn is_part_of_outage(finding: &Finding, verdict: &Verdict) -> bool {
     verdict.has(Subject::Standstill)
         && match finding.key {

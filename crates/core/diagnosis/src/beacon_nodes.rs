@@ -1,4 +1,4 @@
-//! The cluster's beacon nodes in words. The log, `status`, `check`, `replay` and the dashboard all take their sentences from here.
+//! Describes the cluster's beacon nodes for operators. The log, `status`, `check`, `replay` and the dashboard all use these texts.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ pub fn clients(clients: Clients) -> String {
     }
 }
 
-/// A condition in a few words.
+/// Describes a beacon node's condition in a few words.
 pub const fn condition(condition: Condition) -> &'static str {
     match condition {
         Condition::Healthy => "healthy",
@@ -47,12 +47,12 @@ pub const fn condition(condition: Condition) -> &'static str {
     }
 }
 
-/// What to do about a condition. `None` if nothing is wrong.
+/// Returns the operator's next step for a beacon node in this condition, or `None` if nothing is wrong.
 pub const fn next_step(condition: Condition) -> Option<Step> {
     Step::of_condition(condition)
 }
 
-/// A beacon node of some operator: its clients, and its role and condition unless it is a healthy main one.
+/// Describes any operator's beacon node: its clients, plus its role and condition unless it is a healthy main beacon node.
 pub fn endpoint(endpoint: &EndpointReport) -> String {
     let role = (endpoint.role != Role::Main).then(|| endpoint.role.name());
     let problem = next_step(endpoint.condition).map(|_| condition(endpoint.condition));
@@ -61,18 +61,19 @@ pub fn endpoint(endpoint: &EndpointReport) -> String {
     if notes.is_empty() { clients } else { format!("{clients} ({})", notes.join(", ")) }
 }
 
-/// Source and target in words.
+/// Formats the source and target checkpoints for display.
 pub fn checkpoints(Checkpoints { source, target }: Checkpoints) -> String {
     source_and_target((source, target))
 }
 
-/// Source and target, each with its epoch and the beginning of its root.
+/// Formats the source and target checkpoints, each as its epoch and a shortened root.
 pub fn source_and_target((source, target): (Checkpoint, Checkpoint)) -> String {
     let short = |one: Checkpoint| format!("epoch {} (0x{})", one.epoch, const_hex::encode(&one.root.0[..4]));
     format!("source {} and target {}", short(source), short(target))
 }
 
-/// What a bug in one client can do to the cluster, who should change what, and what is not known. The worst comes first.
+/// Describes the cluster's client diversity risks, worst first: what a bug in one client could do, who should change what, and what is
+/// unknown.
 pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
     let Overview { exposure, reports, .. } = overview;
     let names = |nodes: &[PeerIndex]| listed(nodes.iter().map(|node| name(*node)));
@@ -144,7 +145,8 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
     lines
 }
 
-/// The layer in which the two-client rule, if a node has it, finds no two clients among the beacon nodes that the bug spares.
+/// Returns the layer in which the two-client rule could not be met if the client in `risk` failed. `None` if there is no such layer, or if
+/// no node has the rule enabled.
 fn layer_without_second_client(risk: &ClientRisk, reports: &[Option<BeaconReport>]) -> Option<Layer> {
     let all = reports.iter().flatten().flat_map(|report| &report.endpoints).map(|endpoint| endpoint.clients);
     let spared = all.filter(|clients| clients.of(risk.layer) != Some(risk.client));
@@ -155,7 +157,7 @@ fn layer_without_second_client(risk: &ClientRisk, reports: &[Option<BeaconReport
     [risk.layer, Layer::Consensus, Layer::Execution].into_iter().find(lacks).filter(|_| has_rule)
 }
 
-/// Who is on which side of the split. Empty if there is none.
+/// Describes which nodes are on each side of a chain split. Empty if there is no split.
 pub fn split(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
     if overview.split.is_empty() {
         return Vec::new();

@@ -1,4 +1,5 @@
-//! The way of one block through this node. The accounts keep it, so that a loss can be explained without a recording.
+//! The timeline of one block proposal on this node. It is stored with the reward accounts, so that a missed block can be explained without
+//! a recording.
 
 use duty::{Duty, DutyKind, Reason};
 use eth::Slot;
@@ -9,15 +10,15 @@ use crate::history::Steps;
 use crate::observations::Observations;
 use crate::words::{listed, seconds};
 
-/// The steps of a block, in milliseconds from the start of its slot. Nodes go by their names.
+/// The timeline of a block proposal, in milliseconds from the start of its slot. Nodes are identified by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BlockSteps {
     /// The block's slot.
     pub slot: u64,
-    /// When this node asked a beacon node for a block.
+    /// When this node requested a block from a beacon node.
     pub requested_ms: Option<i64>,
-    /// When it got the first one.
+    /// When this node received the first block from a beacon node.
     pub built_ms: Option<i64>,
     /// When the cluster agreed.
     pub decided_ms: Option<i64>,
@@ -31,18 +32,18 @@ pub struct BlockSteps {
     pub round: Option<u64>,
     /// The node that proposed the block first.
     pub leader: Option<String>,
-    /// The first node in the order of leaders that was present.
+    /// The node whose turn it was to propose: the first one in the leader order that was online.
     pub turn: Option<String>,
     /// The nodes whose signatures have arrived.
     pub signers: Vec<String>,
-    /// The code of the reason why the engine took the block for missed.
+    /// The code of the engine's reason for counting the block as missed.
     pub reason: Option<String>,
     /// Whether the block is lost, as far as this node has seen.
     pub is_lost: bool,
 }
 
 impl BlockSteps {
-    /// The blocks of the last epochs whose duties are over, the oldest first.
+    /// Returns the timelines of the finished block proposals in recent epochs, oldest first.
     pub fn recent(observed: &Observations) -> Vec<BlockSteps> {
         let mut blocks = Vec::new();
         for (Duty { slot, kind }, steps) in &observed.history.duties {
@@ -72,7 +73,7 @@ impl BlockSteps {
         }
     }
 
-    /// The steps and the reason in sentences.
+    /// Describes the timeline, and the reason for a miss, in full sentences.
     pub fn text(&self) -> String {
         let steps = [
             ("requested", self.requested_ms),

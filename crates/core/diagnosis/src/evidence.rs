@@ -13,7 +13,7 @@ use crate::readiness::Readiness;
 use crate::risk::{Degradation, Risk};
 use crate::status::{NodeState, Subject, Verdict};
 
-/// Whether the node at this position can sign, and has run long enough to know that.
+/// Returns true if the node at `position` can sign, and has been running long enough to be sure of that.
 pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool {
     let Some((node, assessed)) = facts.nodes.get(position).zip(verdict.nodes.get(position)) else {
         return true;
@@ -21,7 +21,8 @@ pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool
     assessed.state == NodeState::Able && !node.says_unable && !node.is_waiting && !node.is_too_new_to_assess
 }
 
-/// Whether there is evidence that the problem with this subject is over. The caller checks that it has no finding any more.
+/// Returns true if there is evidence that the problem with this subject is over. The caller must also check that the subject no longer has
+/// a finding.
 pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> bool {
     // The brake hides other problems.
     if facts.nodes[facts.me].is_too_new_to_assess || facts.readiness == Readiness::Brake {
@@ -79,7 +80,7 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         Subject::Permissions => facts.exposed_secrets.is_some(),
         Subject::Disk => facts.free_bytes.is_some(),
         Subject::Gloas => !facts.is_gloas_test_pending,
-        // A stop that has come is no good news.
+        // The warning also disappears once the key shares have expired, but that is no recovery.
         Subject::SharesEnd => facts.readiness != Readiness::SharesExpired,
         Subject::Risk(Risk::OtherClient) => facts.readiness.is_ready(),
         // A settled node has tried everything that it is configured to do.

@@ -1,4 +1,4 @@
-//! The exits that this node knows of, until the chain has them: who has signed, and what the beacon nodes said.
+//! Tracks voluntary exits until they are on the chain: who has signed them, and how the beacon nodes responded.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,28 +10,28 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// No beacon node has taken it yet, and the node tries on.
+    /// No beacon node has accepted the exit yet, and the node keeps trying.
     Waiting,
-    /// The beacon nodes have refused it, and the node tries again in each epoch.
+    /// The beacon nodes rejected the exit, and the node retries every epoch.
     Refused,
-    /// A beacon node has taken it.
+    /// A beacon node accepted the exit.
     Published,
-    /// The operator has dropped it, so the node offers it to no beacon node.
+    /// The operator dropped the exit, so the node no longer submits it.
     Dropped,
 }
 
-/// The exit of one validator.
+/// One validator's voluntary exit that is not on the chain yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpenExit {
-    /// The numbers of the shares that have signed, by the epoch that they signed. A peer's signature is verified only when the
-    /// exit is complete.
+    /// The share numbers that have signed, grouped by the exit epoch they signed. Peers' signatures are only verified once the exit is
+    /// complete.
     pub signers: BTreeMap<Epoch, BTreeSet<u8>>,
-    /// `None` until it is complete.
+    /// The result of publishing the exit. `None` until enough operators have signed.
     pub outcome: Option<Outcome>,
 }
 
 impl OpenExit {
-    /// Who has signed for which epoch, in words.
+    /// Describes who has signed for which epoch.
     pub fn signers_text(&self) -> String {
         let of_epoch = |(epoch, shares): (&Epoch, &BTreeSet<u8>)| {
             let names: Vec<String> =
@@ -41,42 +41,42 @@ impl OpenExit {
         self.signers.iter().map(of_epoch).collect::<Vec<_>>().join("; ")
     }
 
-    /// Whether the operators have signed different epochs, and none often enough.
+    /// Returns true if the operators signed different epochs, and no epoch has `threshold` signatures.
     pub fn is_split(&self, threshold: u64) -> bool {
         self.signers.len() > 1 && self.signers.values().all(|shares| (shares.len() as u64) < threshold)
     }
 }
 
-/// The open exits by validator. The engine limits how many a share can have.
+/// The open exits, by validator. The engine limits how many exits each share can sign.
 #[derive(Debug, Default)]
 pub struct Exits {
     open: BTreeMap<GroupKey, OpenExit>,
-    /// The validators whose exit this node's operator has signed or approved. They stay when the chain has the exit.
+    /// The validators whose exit this node's operator has signed or approved. Entries remain after the exit is on the chain.
     own: BTreeSet<GroupKey>,
 }
 
 impl Exits {
-    /// Notes a share's signature.
+    /// Records that a share has signed this validator's exit for `epoch`.
     pub fn signed(&mut self, key: GroupKey, share: u8, epoch: Epoch) {
         self.open.entry(key).or_default().signers.entry(epoch).or_default().insert(share);
     }
 
-    /// Notes that this node's operator wants these validators to exit, so that no alert tells it that they do.
+    /// Records that this node's operator wants these validators to exit, so that their exits raise no alert.
     pub fn note_own(&mut self, keys: impl IntoIterator<Item = GroupKey>) {
         self.own.extend(keys);
     }
 
-    /// The validators whose exit this node's operator wants.
+    /// Returns the validators that this node's operator wants to exit.
     pub fn own(&self) -> BTreeSet<GroupKey> {
         self.own.clone()
     }
 
-    /// Notes what the beacon nodes said to a complete exit, and returns what they said before.
+    /// Records the outcome of a fully signed exit, and returns the previous outcome.
     pub fn set_outcome(&mut self, key: GroupKey, outcome: Outcome) -> Option<Outcome> {
         self.open.entry(key).or_default().outcome.replace(outcome)
     }
 
-    /// Forgets the exits of validators that are leaving by now.
+    /// Removes the exits of validators that are already exiting.
     pub fn forget(&mut self, is_leaving: impl Fn(&GroupKey) -> bool) {
         self.open.retain(|key, _| !is_leaving(key));
     }
@@ -86,7 +86,7 @@ impl Exits {
         self.open.values().filter(|exit| applies(exit)).count()
     }
 
-    /// All open exits, as `/exits.json` has them.
+    /// Returns all open exits, as served in `/exits.json`.
     pub fn all(&self) -> BTreeMap<GroupKey, OpenExit> {
         self.open.clone()
     }

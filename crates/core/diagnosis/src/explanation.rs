@@ -1,4 +1,4 @@
-//! Says why a node is not ready, and what its operator does next. Each text has the present case only.
+//! Explains why a node is not ready, and what its operator should do next. Each text covers only the current situation.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,13 @@ use crate::risk::Degradation;
 use crate::step::Step;
 use crate::words::{Advice, listed};
 
-/// How many validators an explanation names.
+/// The maximum number of validators that an explanation lists.
 const NAMED: usize = 3;
 
-/// What a restored node waits for.
+/// The explanation shown while a node restored from a backup is waiting to sign.
 pub const WAITS_AFTER_RESTORE: &str = "this node was restored from a backup and will not sign until it has confirmed that the cluster still uses its key shares";
 
-/// The text of `/readyz`. Programs compare it, so a readiness without details keeps its own words.
+/// Returns the text of `/readyz`. Other programs match on it, so a readiness state without details keeps its fixed text.
 pub fn readiness_text(facts: &Facts) -> String {
     match details(facts) {
         Some(advice) => advice.text(),
@@ -30,7 +30,7 @@ pub fn readiness_text(facts: &Facts) -> String {
     }
 }
 
-/// Why the node is not ready, as exactly as it knows.
+/// Returns the most specific known reason why the node is not ready, and the next step.
 pub fn explain(facts: &Facts) -> Advice {
     // The usual advice for a wait is to keep the node running, which would not end this one.
     let endless_wait = facts.wait.and_then(|_| liveness_rejected(facts));
@@ -40,12 +40,13 @@ pub fn explain(facts: &Facts) -> Advice {
         .unwrap_or_else(|| in_general(facts.readiness))
 }
 
-/// The reason and the next step for a readiness whose details are unknown.
+/// Returns the generic reason and next step for a readiness state, for when no details are known.
 pub fn in_general(readiness: Readiness) -> Advice {
     Advice::new(readiness.cause(), Step::BecomeReady(readiness))
 }
 
-/// `None` while a beacon node's outage is the present problem.
+/// Returns the advice for a doppelganger check whose liveness requests are rejected. `None` if they are not, or while a failing beacon node
+/// is the actual problem.
 pub(crate) fn liveness_rejected(facts: &Facts) -> Option<Advice> {
     let response =
         facts.degradations.get(&Degradation::Liveness).filter(|_| !facts.readiness.blames_beacon_node())?;
@@ -78,7 +79,7 @@ fn details(facts: &Facts) -> Option<Advice> {
     })
 }
 
-/// The engine's review knows more of a beacon node than its sync status does.
+/// Explains which beacon node keeps this node from being ready. Uses the engine's assessment, which is more detailed than the sync status.
 fn failing_beacon_node(facts: &Facts) -> Option<Advice> {
     if !facts.readiness.blames_beacon_node() {
         return None;
@@ -92,7 +93,7 @@ fn failing_beacon_node(facts: &Facts) -> Option<Advice> {
     })
 }
 
-/// The name of one of this node's beacon nodes with what is wrong there, and the fix. `None` if nothing is wrong.
+/// Describes the problem of this node's beacon node at `position`, starting with its name, and returns the fix. `None` if nothing is wrong.
 pub(crate) fn beacon_node_problem(facts: &Facts, position: usize) -> Option<(String, Step)> {
     let (name, condition) = facts.beacon_nodes.get(position)?;
     if facts.isolation.positions.contains(&position) {
@@ -102,7 +103,7 @@ pub(crate) fn beacon_node_problem(facts: &Facts, position: usize) -> Option<(Str
     Some((format!("{name} is {}", beacon_nodes::condition(*condition)), beacon_nodes::next_step(*condition)?))
 }
 
-/// What is wrong when none of the node's keystores opens.
+/// Returns the advice for a node that cannot decrypt any of its keystores.
 pub fn keystores_locked() -> Advice {
     Advice::new(
         "cannot decrypt any of this node's keystores: the passphrase is missing or wrong",
@@ -110,7 +111,7 @@ pub fn keystores_locked() -> Advice {
     )
 }
 
-/// Why the brake holds, and how to release it.
+/// Explains which slashed validators triggered the brake, and how to release it.
 pub fn brake(validators: &[ValidatorIndex]) -> Advice {
     let named: Vec<String> = validators.iter().take(NAMED).map(ToString::to_string).collect();
     let (who, argument) = match validators.len() {
@@ -126,7 +127,7 @@ pub fn brake(validators: &[ValidatorIndex]) -> Advice {
     )
 }
 
-/// What a starting node waits for, and until when.
+/// Explains what a starting node's rollback check is waiting for, and until when.
 pub fn rollback_check(check: &StartCheck) -> Advice {
     let StartCheck {
         response_count: responded,
@@ -169,7 +170,7 @@ fn unsigned(by_signer: &BTreeMap<String, Vec<GroupKey>>) -> Advice {
     Advice::new(format!("some validators have no working signer: {}", parts.join("; ")), Step::StartSigner)
 }
 
-/// The operator of a restored node has to find out whether the key shares were replaced since the backup.
+/// Returns the advice on which operators to contact after a restore, to find out whether the key shares were replaced since the backup.
 fn whom_to_contact(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
     let with_cause = |(peer, lock): &(PeerIndex, PeerLock)| {
         let name = facts.operator(peer.0.into());

@@ -1,4 +1,5 @@
-//! What the diagnosis follows from, at one moment. Facts hold numbers, states and names. The sentences are in the findings.
+//! The input to the diagnosis: a snapshot of a node and its cluster. Facts hold only numbers, states and names; the findings supply the
+//! wording.
 
 mod builders;
 mod isolation;
@@ -49,118 +50,118 @@ pub enum ProposerConfigState {
     },
 }
 
-/// A node and its cluster at one moment.
+/// A snapshot of a node and its cluster, from which the diagnosis derives its findings.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
-    /// The moment, in Unix seconds.
+    /// The time of the snapshot, in Unix seconds.
     pub now: u64,
-    /// Its epoch.
+    /// The current epoch.
     pub epoch: Epoch,
     /// This node's position among the operators.
     pub me: usize,
-    /// How many nodes a signature needs.
+    /// The number of nodes needed to sign: the threshold or the quorum, whichever is larger.
     pub needed: usize,
     /// All nodes, in the operators' order.
     pub nodes: Vec<NodeFacts>,
-    /// The weak points of this node's connections.
+    /// The single points of failure in this node's connections to its peers.
     pub ways: Ways,
-    /// Whether a quorum has only just come back, so that peers may still report what its lack did to them.
+    /// True if the quorum has only just been restored, so that peers' reports may still reflect the outage.
     pub is_quorum_new: bool,
 
     /// Whether this node is ready.
     pub readiness: Readiness,
-    /// The details of that readiness, if it has any.
+    /// The specific reason why the node is not ready, if one is known.
     pub blocker: Option<Blocker>,
-    /// Why the node is not ready, if that belongs to its start.
+    /// The normal startup step that the node is waiting for, if any.
     pub wait: Option<Wait>,
     /// The state of the key shares.
     pub shares: SharesFacts,
-    /// The lasting risks.
+    /// The risks that are currently active.
     pub risks: BTreeSet<Risk>,
-    /// The risks and lapses that a successful attempt has ruled out at some time since the start.
+    /// The risks and degradations that a successful attempt has ruled out at some point since startup.
     pub ruled_out: Vec<Subject>,
-    /// The room on the ledger's disk.
+    /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
     /// Why a backup is due.
     pub backup_need: Option<BackupNeed>,
-    /// Why lines of the operator's settings are unknown or invalid.
+    /// One error message for each unknown or invalid line in the operator's settings.
     pub ignored_settings: Vec<String>,
-    /// The files and directories with secrets that other users can read. `None` until the node has looked.
+    /// The files and directories with secrets that other users can read. `None` until the node has checked.
     pub exposed_secrets: Option<Vec<String>>,
     /// The state of the validator client's proposer config.
     pub proposer_config: ProposerConfigState,
     /// The suggested changes, the oldest first.
     pub changes: Vec<Change>,
 
-    /// This node's beacon nodes by their names without secrets.
+    /// The name (without credentials) and condition of each of this node's beacon nodes.
     pub beacon_nodes: Vec<(String, Condition)>,
-    /// Which of them are stuck without peers.
+    /// Which of this node's beacon nodes are stuck without peers.
     pub isolation: Isolation,
-    /// What they fail to do, with their answers.
+    /// The services that this node's beacon nodes currently fail to provide, each with the beacon node's response.
     pub degradations: BTreeMap<Degradation, String>,
-    /// Whether blocks keep reaching them after the attestations are due.
+    /// Whether blocks keep reaching this node's beacon nodes after the attestation deadline.
     pub are_heads_late: bool,
     /// Whether the cluster's beacon nodes disagree about source and target.
     pub is_split: bool,
-    /// Which of this node's beacon nodes schedule other forks than it follows.
+    /// This node's beacon nodes whose fork schedule differs from the one that the node follows.
     pub fork_dissent: Option<ForkDissent>,
-    /// For how many epochs the chain has finalized nothing, at least. Two are usual.
+    /// A lower bound on the number of epochs since the last finalized one. Two is normal.
     pub epochs_without_finality: u64,
-    /// The age of the latest block that any of the cluster's beacon nodes has.
+    /// The age, in slots, of the latest block that any of the cluster's beacon nodes has.
     pub slots_without_block: u64,
 
-    /// When Gloas begins or has begun, in Unix seconds. `None` until the beacon nodes schedule that fork.
+    /// The start of the Gloas fork, in Unix seconds. `None` until the beacon nodes schedule it.
     pub gloas_begins: Option<u64>,
-    /// The announced start of Gloas in Unix seconds, if the beacon nodes lack it.
+    /// The announced start of Gloas in Unix seconds, if the beacon nodes have not scheduled it.
     pub gloas_announced: Option<u64>,
-    /// Whether every test of this node's parties has run, and has found no gap.
+    /// True if every Gloas readiness test of this node's components has run and found no gap.
     pub has_passed_gloas_tests: bool,
-    /// Whether one of those tests has no result yet.
+    /// True if a Gloas readiness test has no result yet.
     pub is_gloas_test_pending: bool,
-    /// What this node's parties lack for Gloas.
+    /// The Gloas requirements that this node's components are not known to meet.
     pub gloas_gaps: Vec<Gap>,
-    /// Whether this node takes builders' blocks, and no list says which builders to ask from Gloas on.
+    /// True if this node accepts builder blocks, but has no list of builders to request bids from after Gloas.
     pub are_builders_unlisted: bool,
-    /// Whether most peers use builders, and this node does not for lack of a setting. `None` until enough peers have reported.
+    /// True if most peers use builders, but this node does not because `builder-api` is unset. `None` until enough peers have reported.
     pub lacks_builder_setting: Option<bool>,
 
     /// How many validators the lock has.
     pub validators: usize,
-    /// How many of them have duties, and are not slashed.
+    /// The number of validators that have duties and are not slashed.
     pub active: usize,
-    /// Whether any of them is known to be in the present sync committee or the next.
+    /// True if any validator is known to be in the current or next sync committee.
     pub is_in_sync_committee: bool,
-    /// How many are slashed.
+    /// The number of slashed validators.
     pub slashed: usize,
-    /// How many of these slashings the operator has acknowledged.
+    /// The number of slashings that the operator has acknowledged.
     pub acknowledged: usize,
-    /// Where the validators stand. Empty until a beacon node has told that.
+    /// The number of validators in each lifecycle stage. Empty until a beacon node has reported them.
     pub stages: Stages,
-    /// What Lido's rules mean for them.
+    /// The state of the cluster's Lido validators, if any.
     pub lido: LidoFacts,
-    /// How many exits the operators have signed for different epochs.
+    /// The number of exits that are stuck because the operators signed different epochs.
     pub split_exits: usize,
-    /// How many complete exits the beacon nodes refuse.
+    /// The number of fully signed exits that the beacon nodes reject.
     pub refused_exits: usize,
 
-    /// The attestations of the last epochs that are over, by slot, the latest first.
+    /// The results of finished attestation duties in recent epochs, one per slot, latest first.
     pub attestations: Vec<Tally>,
-    /// Whether attestations were missed so recently that the accounts may not show their recovery yet.
+    /// True if attestations were missed so recently that the reward accounts may not show the recovery yet.
     pub has_missed_lately: bool,
-    /// The blocks of the last epochs, likewise.
+    /// The results of finished block proposals in recent epochs, latest first.
     pub blocks: Vec<Tally>,
-    /// The same for all other kinds of duties.
+    /// The results of all other finished duties in recent epochs, by kind, latest first.
     pub other_duties: BTreeMap<DutyKind, Vec<Tally>>,
-    /// What the accounts say of the latest attestations.
+    /// The assessment of recent attestation rewards, from the reward accounts.
     pub earning: Earning,
-    /// The latest broken promise of a builder that the cluster still trusts.
+    /// The latest payment that a still-trusted builder promised and failed to make.
     pub broken_trust: Option<BrokenTrust>,
-    /// The failures that nothing has ended yet, however old they are.
+    /// The failed attempts that have not been resolved or dismissed, however old they are.
     pub failures: Vec<Failure>,
 }
 
 impl Facts {
-    /// The duties of a kind that are over, the latest first.
+    /// Returns the results of the finished duties of this kind, latest first.
     pub(crate) fn tallies(&self, kind: DutyKind) -> &[Tally] {
         match kind {
             DutyKind::Attester => &self.attestations,
@@ -169,7 +170,7 @@ impl Facts {
         }
     }
 
-    /// The operator at this position, with its nickname.
+    /// Returns the display name of the operator at this position, including the nickname.
     pub fn operator(&self, position: usize) -> String {
         match self.nodes.get(position) {
             Some(node) => node.operator.clone(),
@@ -177,7 +178,7 @@ impl Facts {
         }
     }
 
-    /// The operators of the nodes to which this applies, if there are any.
+    /// Lists the operators of the nodes that match `applies`, or returns `None` if no node does.
     pub(crate) fn operators(&self, applies: impl Fn(&NodeFacts) -> bool) -> Option<String> {
         let names = crate::words::listed(
             self.nodes.iter().filter(|node| applies(node)).map(|node| node.operator.clone()),
@@ -190,151 +191,155 @@ impl Facts {
     }
 }
 
-/// A party's latest attempt, which has failed.
+/// A component whose latest attempt failed, and the details of that failure.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// Who has failed.
+    /// The component that failed.
     pub component: Component,
-    /// Its position, if it is a beacon node or a peer.
+    /// The component's position, if it is a beacon node or a peer.
     pub position: Option<usize>,
-    /// What it has attempted.
+    /// What the component attempted.
     pub work: Work,
-    /// How it has failed.
+    /// How the attempt failed.
     pub fault: Fault,
     /// The slot of the duty.
     pub slot: Slot,
-    /// When that began, in Unix seconds.
+    /// The start of the duty's slot, in Unix seconds.
     pub time: u64,
 }
 
-/// What exactly keeps a node from being ready.
+/// The specific reason why a node is not ready.
 #[derive(Clone, Debug)]
 pub enum Blocker {
-    /// None of its keystores opens.
+    /// None of the node's keystores can be decrypted.
     KeystoresLocked,
-    /// These slashed validators hold the brake.
+    /// These slashed validators have triggered the brake.
     Brake(Vec<ValidatorIndex>),
-    /// Its ledger is not trusted yet.
+    /// The rollback check has not yet confirmed the node's ledger.
     RollbackCheck(StartCheck),
-    /// It was restored. The peers are those that have not confirmed its key shares, if the operator has to answer for them.
+    /// The node was restored from a backup. Lists the peers that have not confirmed its key shares, if the operator must confirm in their
+    /// place.
     RestoredShares(Option<Vec<(PeerIndex, PeerLock)>>),
-    /// These signers do not sign for these validators.
+    /// Maps each signer's name to the validators that it is failing to sign for.
     Unsigned(BTreeMap<String, Vec<GroupKey>>),
 }
 
-/// The beacon nodes that schedule other forks than the node follows.
+/// A disagreement between this node's fork schedule and that of some of its beacon nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForkDissent {
-    /// Their names, each with the first value that differs.
+    /// The names of the beacon nodes that disagree, each with the first value that differs.
     pub differing: Vec<(String, Difference)>,
-    /// The names of those that agree with the node.
+    /// The names of the beacon nodes that agree with this node.
     pub agreeing: Vec<String>,
 }
 
-/// How far a starting node has decrypted its keystores.
+/// A starting node's progress in decrypting its keystores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenedKeystores {
-    /// The validators whose key shares can sign.
+    /// The number of validators whose key shares are ready to sign.
     pub ready: usize,
-    /// The validators of the cluster.
+    /// The number of validators in the cluster.
     pub all: usize,
 }
 
-/// What a node waits for after its start. It ends by itself.
+/// What a node is waiting for after startup. The wait ends without operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// The rollback check, with the Unix time from which the node attests if that is known yet.
+    /// The rollback check, with the Unix time at which the node will start attesting, if known.
     Ledger(Option<u64>),
-    /// The doppelganger check of split keys.
+    /// The doppelganger check for validators whose existing keys were split.
     OtherClient,
-    /// The same check of a restored node.
+    /// The doppelganger check of a node that was restored from a backup.
     RestoredShares,
-    /// The new key shares of a restored node, which a peer keeps for it.
+    /// A restored node is fetching its new key shares from a peer that stores them for it.
     NewShares,
-    /// The decryption of its keystores.
+    /// The node is decrypting its keystores.
     Keystores(OpenedKeystores),
 }
 
-/// How long a node has run.
+/// A node's uptime, classified by which problems its recent start could still explain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Age {
-    /// It may not have heard from its peers yet.
+    /// The node may not have connected to its peers yet.
     Connecting,
-    /// It may not attest yet.
+    /// The node may still be waiting to attest after startup.
     Waiting,
-    /// Its start explains nothing any more, or is unknown.
+    /// The node has run long enough that its start explains no problems, or its start time is unknown.
     #[default]
     Settled,
 }
 
-/// One node of the cluster.
+/// What is known about one node of the cluster, which may be this node or a peer.
 #[derive(Clone, Debug, Default)]
 pub struct NodeFacts {
-    /// Its operator, with the nickname.
+    /// The display name of the node's operator, including the nickname.
     pub operator: String,
-    /// How long it has run.
+    /// How long the node has been running.
     pub age: Age,
-    /// Whether it has told this process who it is.
+    /// True if the node has sent its peer info to this process.
     pub has_reported: bool,
-    /// Whether this node has a connection to it.
+    /// True if this node is connected to the peer.
     pub is_connected: bool,
-    /// Whether it has stopped answering pings.
+    /// True if the node has stopped responding to pings.
     pub is_silent: bool,
-    /// Whether its lock differs from this node's, and no switch explains that. With other key shares it is not connected either.
+    /// True if the peer's lock differs from this node's, and no lock switch explains that. A peer with different key shares is not
+    /// connected either.
     pub has_other_lock: bool,
-    /// How many nodes it reaches only through this one, by its own word.
+    /// The number of nodes that the peer reports it can reach only through this node.
     pub reached_through_me: usize,
-    /// Whether it has reported that it cannot do its duties. For this node: whether signers that it needs do not answer.
+    /// True if the peer has reported that it cannot perform its duties. For the local node: true if its signers cannot sign for every
+    /// validator.
     pub says_unable: bool,
-    /// Whether it has reported that it cannot sign yet. For this node: whether it is ready, but has yet to show that it can sign.
+    /// True if the peer has reported that it cannot sign yet. For the local node: true if it is ready, but has yet to prove that it can
+    /// sign.
     pub is_waiting: bool,
-    /// Whether it has started so recently that it may not have noticed its own faults.
+    /// True if the node started so recently that it may not have detected its own faults.
     pub is_too_new_to_assess: bool,
-    /// Whether its present process has announced a shutdown.
+    /// True if the peer's current process has announced a shutdown.
     pub is_shutting_down: bool,
-    /// Whether it has recently announced a shutdown, so that its absence may be a planned restart.
+    /// True if the peer recently announced a shutdown, so that its absence may be a planned restart.
     pub may_be_restarting: bool,
-    /// The epoch of the last fork in the schedule that it follows, if it has told that.
+    /// The epoch of the last fork in the node's fork schedule, if it has reported one.
     pub last_fork_epoch: Option<Epoch>,
-    /// Whether it asks or trusts other builders than this node.
+    /// True if the peer uses or trusts different builders than this node.
     pub has_other_builders: bool,
-    /// Whether it is one of so many nodes without `builder-api` that the others cannot sign builders' blocks.
+    /// True if the node has `builder-api` off, and too few nodes have it on to sign builder blocks.
     pub blocks_builders: bool,
-    /// Whether it has the two-client rule, and the cluster lacks a second client.
+    /// True if the node has the two-client rule enabled, but the cluster has no second client.
     pub lacks_second_client: bool,
-    /// Whether it says that it runs Charon.
+    /// True if the peer reports that it runs Charon.
     pub runs_charon: bool,
-    /// The gaps that it reports as a peer.
+    /// The kinds of Gloas readiness gaps that the peer reports.
     pub gloas_gaps: GapKinds,
-    /// Whether the schedule that it reports as a peer ends before Gloas.
+    /// True if the fork schedule that the peer reports ends before Gloas.
     pub lacks_gloas: bool,
-    /// The condition of its best beacon node, if it has reported one.
+    /// The condition of the node's healthiest beacon node, if it has reported one.
     pub beacon_node: Option<Condition>,
-    /// Whether it has signed, for the slots in which others have attested while it was linked to this node, the latest first.
+    /// Whether the node signed, for each slot in which some node attested while it was connected to this node. Latest first.
     pub signed: Vec<(Slot, bool)>,
 }
 
-/// The signatures of one duty.
+/// The result of one finished duty: how many of its signatures were published, and why the others were not.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
-    /// Its slot.
+    /// The duty's slot.
     pub slot: Slot,
-    /// How many were published, without those that the chain lacks.
+    /// The number of signatures that were published, excluding those known to be missing from the chain.
     pub succeeded: usize,
-    /// How many were due.
+    /// The number of signatures that were due.
     pub expected: usize,
-    /// A reason why some were missed, once the engine has named one.
+    /// One reason why signatures were missed, once the engine has reported any.
     pub reason: Option<Reason>,
-    /// How far the duty has come.
+    /// The step at which the duty stopped, if it did not finish.
     pub stall: Stall,
-    /// Whether all were published, and the blocks that should include them have not been read yet.
+    /// True if all signatures were published, but the blocks that should include them have not been checked yet.
     pub is_awaited: bool,
-    /// Whether some were published, and the chain lacks them.
+    /// True if some signatures were published but not included on the chain.
     pub is_left_out: bool,
-    /// Whether the peers may have published the rest without this node noticing.
+    /// True if peers may have published the remaining signatures without this node noticing.
     pub is_unknown: bool,
     /// Whether enough nodes have signed.
     pub is_signed: bool,
-    /// Whether too few nodes were connected in its slot.
+    /// True if too few nodes were connected during the duty's slot.
     pub is_in_outage: bool,
 }

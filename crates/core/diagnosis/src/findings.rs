@@ -29,8 +29,8 @@ use crate::nodes::Nodes;
 use crate::readiness::Readiness;
 use crate::status::{Finding, Level, NodeState, Subject};
 
-/// What is wrong, the costliest first: a slashing, a stop, a lost margin, lost rewards, lost fees, and then what may cost something later.
-/// A cause comes before the duties that it loses. Remembered failures come last, because they may be months old.
+/// Returns all problems, costliest first: slashing, a halt, lost fault tolerance, lost rewards, lost fees, and then future risks. A cause
+/// comes before the missed duties that result from it. Remembered failures come last, because they may be months old.
 pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let mut problems = Vec::new();
     problems.extend(own_node::brake(facts));

@@ -1,4 +1,4 @@
-//! Turns what a node has observed over time into the facts of one moment.
+//! Turns what a node has observed over time into a snapshot of facts for the diagnosis.
 
 use std::collections::BTreeMap;
 
@@ -22,25 +22,25 @@ use crate::status::Outcome;
 /// For how many seconds after its start a node may still be connecting to its peers.
 const CONNECTING_S: u64 = 30;
 
-/// Within so many seconds after an outage, the peers have been asked again whether they can do their duties.
+/// Within this many seconds after an outage, the peers have been polled again on whether they can perform their duties.
 const RECOVERY_S: u64 = 12;
 
-/// For how many epochs after its start a node may have to wait until it attests, with the one in which it started.
+/// How many epochs a node may have to wait after startup before it attests, including the epoch in which it started.
 const WAITING_EPOCHS: u64 = 3;
 
-/// So many slots after its start, a node has judged its beacon nodes and heard of its peers'.
+/// How many slots a node needs after startup to assess its beacon nodes and receive reports on its peers' beacon nodes.
 const SELF_CHECK_SLOTS: u64 = 6;
 
-/// For so many slots after a peer has announced a shutdown, its absence may be a planned restart.
+/// For this many slots after a peer announces a shutdown, its absence may be a planned restart.
 const PLANNED_RESTART_SLOTS: u64 = 20;
 
-/// The accounts have an attestation's reward within so many epochs.
+/// An attestation's reward appears in the reward accounts within this many epochs.
 const ACCOUNTING_EPOCHS: u64 = 4;
 
-/// Within so many slots the node has read the blocks that should include a vote.
+/// Within this many slots, the node has checked the blocks that should include an attestation.
 const INCLUSION_SLOTS: u64 = 5;
 
-/// A node's observations, as they are read at one time.
+/// A node's observations, together with the time at which they are evaluated.
 struct Moment<'a> {
     observed: &'a Observations,
     overview: &'a Overview,
@@ -50,7 +50,7 @@ struct Moment<'a> {
 }
 
 impl Facts {
-    /// The facts of the node at position `me`.
+    /// Builds the facts at time `now` from the observations of the node at position `me`.
     pub fn gather(identity: &Identity, me: usize, observed: &Observations, now: Time, spec: &Spec) -> Facts {
         let overview = observed.beacon_overview.clone().unwrap_or_default();
         let moment = Moment { observed, overview: &overview, me, now, spec };
@@ -224,7 +224,7 @@ impl Moment<'_> {
         node
     }
 
-    /// Whether the peer has signed, for each later slot in which some node has attested. The latest comes first.
+    /// Returns whether the peer signed, for each slot after `first` in which some node attested. Latest first.
     fn signatures_after(&self, first: Slot, peer: PeerIndex) -> Vec<(Slot, bool)> {
         let mut signed = Vec::new();
         for (duty, steps) in self.observed.history.duties.iter().rev() {
@@ -257,7 +257,8 @@ impl Moment<'_> {
         }
     }
 
-    /// `None` also if the wait may never end: then the operator has to read why.
+    /// Returns the startup step that the node is waiting for. Also returns `None` if the wait may never end, so that the operator is shown
+    /// the cause as a problem.
     fn wait(&self, readiness: Readiness, nodes: usize, needed: usize) -> Option<Wait> {
         let observed = self.observed;
         let is_connecting = self.own_age() == Age::Connecting;
@@ -294,7 +295,7 @@ impl Moment<'_> {
         }
     }
 
-    /// The Unix time from which the node attests without further reports of its peers.
+    /// Returns the Unix time at which the node will start attesting even if its peers send no further reports.
     fn end_of_rollback_check(&self) -> Option<u64> {
         let check = self.observed.start_check.filter(|check| check.is_time_confirmed)?;
         // Attestations that are still withheld in their first epoch wait for the chain to justify a source.
@@ -302,7 +303,7 @@ impl Moment<'_> {
         Some(unix_time(Time(self.spec.slot_start_ns(self.spec.first_slot(end))), self.spec))
     }
 
-    /// A beacon node that has stalled finalizes nothing either, so only healthy ones count.
+    /// Returns a lower bound on the epochs since finality. Only healthy beacon nodes count, because a stalled one finalizes nothing either.
     fn epochs_without_finality(&self) -> u64 {
         let reports = self.overview.local.iter().map(|own| own.report);
         let healthy: Vec<_> = reports.filter(|report| report.condition == Condition::Healthy).collect();
@@ -354,7 +355,7 @@ fn unix_time(time: Time, spec: &Spec) -> u64 {
     spec.genesis.genesis_time.saturating_add_signed(time.0 / 1_000_000_000)
 }
 
-/// What people read of each node, in the operators' order.
+/// Returns each node's display name, in operator order.
 pub(crate) fn operators(identity: &Identity, me: usize, observed: &Observations) -> Vec<String> {
     let operator = |(index, name): (u8, &String)| {
         let is_me = usize::from(index) == me;

@@ -1,4 +1,4 @@
-//! What both a running node and `phalanx check` say about the Gloas fork.
+//! Gloas fork dates and readiness advice, shared by the running node and `phalanx check`.
 
 mod advice;
 mod gaps;
@@ -15,7 +15,7 @@ use crate::words::Advice;
 /// The announced first epochs of Gloas. A fork can be postponed, so they serve only for warnings, and never for signing.
 const ANNOUNCED: [(&str, Epoch); 2] = [("mainnet", Epoch(505_600)), ("hoodi", Epoch(143_616))];
 
-/// The advice for beacon nodes that lack the announced date.
+/// Returns the advice for beacon nodes that have not scheduled Gloas for the announced date.
 pub fn announcement_missed() -> Advice {
     Advice::new(
         "the beacon node has not scheduled Gloas for the announced date and will not follow the chain after the fork",
@@ -23,7 +23,7 @@ pub fn announcement_missed() -> Advice {
     )
 }
 
-/// The advice for a node that takes builders' blocks and knows no builder to ask.
+/// Returns the advice for a node that accepts builder blocks, but has no builders to request bids from.
 pub fn builders_unlisted() -> Advice {
     Advice::new(
         "builders are enabled but the builder list is empty, and after the Gloas fork beacon nodes no longer use MEV-boost relays",
@@ -39,13 +39,13 @@ pub fn first_epoch(spec: &Spec) -> Option<Epoch> {
     if gloas.epoch == FAR_FUTURE_EPOCH { None } else { Some(gloas.epoch) }
 }
 
-/// When Gloas begins or has begun, in Unix seconds. `None` if the chain has not scheduled it.
+/// Returns the start of Gloas in Unix seconds, or `None` if the chain has not scheduled it.
 pub fn begins(spec: &Spec) -> Option<u64> {
     Some(start_of(spec, first_epoch(spec)?))
 }
 
-/// The announced start of Gloas in Unix seconds, if this configuration has no date for it, or an earlier one that was withdrawn. A later
-/// date is taken for a postponement.
+/// Returns the announced start of Gloas in Unix seconds if `spec` has no date for the fork, or an earlier date that was withdrawn. A later
+/// date is treated as a postponement.
 pub fn missed_announcement(spec: &Spec) -> Option<u64> {
     let network = public_network(spec)?;
     let (_, announced) = ANNOUNCED.into_iter().find(|(name, _)| *name == network.name)?;
@@ -55,7 +55,7 @@ pub fn missed_announcement(spec: &Spec) -> Option<u64> {
     Some(start_of(spec, announced))
 }
 
-/// The public network of this configuration. `None` for a local chain, also if it borrows the fork version of a public one.
+/// Returns the public network that `spec` describes. `None` for a local chain, even if it reuses a public network's fork version.
 pub fn public_network(spec: &Spec) -> Option<Network> {
     let network = Network::from_fork_version(spec.genesis.genesis_fork_version);
     network.filter(|network| network.genesis_time == spec.genesis.genesis_time)

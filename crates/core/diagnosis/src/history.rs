@@ -1,4 +1,4 @@
-//! What became of the duties of the last epochs, step by step.
+//! Records the progress and outcome of each duty in recent epochs, step by step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use crate::status::Outcome;
 /// Epochs whose duties are kept: the current one and the two before.
 const EPOCHS: u64 = 3;
 
-/// So many slots with attestations are kept in any case, because the rule for their loss counts duties.
+/// At least this many slots with attestations are always kept, because the rule for missed attestations counts duties rather than time.
 pub(crate) const KEPT_ATTESTATIONS: usize = 4;
 
-/// The duties that are shown. The others are steps of these.
+/// The kinds of duties that are shown to the operator. The other kinds are only steps of these.
 pub(crate) const KINDS: [DutyKind; 8] = [
     DutyKind::Proposer,
     DutyKind::Attester,
@@ -29,14 +29,14 @@ pub(crate) const KINDS: [DutyKind; 8] = [
     DutyKind::ProposerPreferences,
 ];
 
-/// The history of a node.
+/// A node's record of its recent and planned duties, and of its validators' state on the chain.
 #[derive(Debug, Default)]
 pub struct History {
     /// The duties of the last epochs.
     pub duties: BTreeMap<Duty, Steps>,
     pub(crate) planned: BTreeMap<Epoch, Planned>,
     pub(crate) validators: Arc<[ChainValidator]>,
-    /// The keys of those that are slashed.
+    /// The public keys of the slashed validators.
     pub(crate) slashed: BTreeSet<PublicKeyBytes>,
     /// The validators whose slashing the operator has acknowledged.
     pub acknowledged: BTreeSet<ValidatorIndex>,
@@ -45,80 +45,81 @@ pub struct History {
     pub(crate) started: Option<Time>,
 }
 
-/// One of the cluster's validators, as a beacon node has last told it.
+/// One of the cluster's validators, as last reported by a beacon node.
 #[derive(Clone, Debug)]
 pub struct ChainValidator {
-    /// Its index.
+    /// The validator index.
     pub index: ValidatorIndex,
-    /// Its public key.
+    /// The validator's public key.
     pub key: PublicKeyBytes,
-    /// Its status, as the Beacon API names it.
+    /// The validator's status, using the Beacon API's names.
     pub status: &'static str,
-    /// Its balance.
+    /// The validator's balance.
     pub balance_gwei: u64,
-    /// Whether it has duties.
+    /// Whether the validator has duties.
     pub is_active: bool,
-    /// Its first epoch, if it waits for that.
+    /// The activation epoch, if the validator is still waiting for it.
     pub activates_in: Option<Epoch>,
-    /// Whether it is slashed.
+    /// Whether the validator is slashed.
     pub is_slashed: bool,
 }
 
 impl ChainValidator {
-    /// Whether its first epoch has begun since the beacon node was asked, which happens only once an epoch.
+    /// Returns true if the validator's activation epoch has started since the beacon node was queried, which happens only once per epoch.
     pub(crate) fn has_activated(&self, now: Epoch) -> bool {
         self.activates_in.is_some_and(|epoch| epoch <= now)
     }
 }
 
-/// The steps of a duty, each at its time in milliseconds from the start of the slot.
+/// The progress of one duty. Times are in milliseconds from the start of its slot.
 #[derive(Clone, Debug, Default)]
 pub struct Steps {
-    /// The beacon node delivered what to agree on.
+    /// When the beacon node returned the value to agree on.
     pub fetched: Option<i64>,
-    /// The cluster agreed.
+    /// When the cluster reached consensus.
     pub decided: Option<i64>,
-    /// The round in which it agreed.
+    /// The round in which the cluster reached consensus.
     pub round: Option<u64>,
-    /// The leader of that round, if the duty is a block.
+    /// The leader of the deciding round, if the duty is a block proposal.
     pub leader: Option<PeerIndex>,
-    /// This node signed.
+    /// When this node signed.
     pub signed: Option<i64>,
-    /// Enough nodes signed.
+    /// When enough nodes had signed.
     pub complete: Option<i64>,
-    /// A beacon node accepted it, or showed that peers have published it.
+    /// When a beacon node accepted the result, or showed that peers had published it.
     pub published: Option<i64>,
-    /// How many signatures it needs: one for each validator, or for each of its subcommittees.
+    /// The number of signatures that the duty needs: one per validator, or one for each of a validator's subcommittees.
     pub expected: usize,
-    /// How many of these belong to slashed validators, for which nobody signs.
+    /// How many of the expected signatures belong to slashed validators, for which nobody signs.
     pub slashed: usize,
-    /// How many a beacon node accepted.
+    /// The number of signatures that a beacon node accepted.
     pub done: usize,
-    /// The seats of those signatures. A signature may be found on the chain first, and then be published by this node too.
+    /// The assignments counted in `done`. This avoids double counting, since a signature may be found on the chain before this node also
+    /// publishes it.
     pub done_assignments: BTreeSet<Assignment>,
-    /// Whether the duty is over with all signatures done. The seats are then dropped, since a large cluster has many.
+    /// True if the duty ended with all signatures done. `done_assignments` is then cleared, since a large cluster has many.
     pub is_closed_whole: bool,
-    /// Why others were missed.
+    /// The reasons why signatures were missed.
     pub missed: BTreeSet<Reason>,
     /// The peers that signed.
     pub signers: BTreeSet<u8>,
     /// When the first signature of each peer arrived.
     pub signed_by: BTreeMap<u8, i64>,
-    /// Whether signatures may be missing through no fault of the peers: they had no time to sign, or this node did not run yet.
+    /// True if signatures may be missing through no fault of the peers: they had no time to sign, or this node was not running yet.
     pub are_peers_excused: bool,
-    /// What the chain shows of it.
+    /// How many of the duty's signatures the chain has included.
     pub inclusion: Inclusion,
-    /// The first of its validators.
+    /// The duty's first validator.
     pub first_key: Option<GroupKey>,
-    /// What each beacon node that was asked for the block has done.
+    /// The result from each beacon node from which the block was requested.
     pub builds: BTreeMap<BeaconNodeId, Build>,
-    /// Who has proposed the block first, and whose turn it was.
+    /// The node that proposed the block first, and the node whose turn it was.
     pub lead: Option<Lead>,
-    /// The node that has provably chosen the block.
+    /// The node that provably chose the block.
     pub author: Option<PeerIndex>,
-    /// Whether the ledger has let this node sign the block.
+    /// Whether the ledger permitted this node to sign the block.
     pub is_permitted: bool,
-    /// Whether this node worked and had its peers when the duty ended. `None` until its parties are judged.
+    /// True if this node was working and had a quorum of peers when the duty ended. `None` until the duty's components have been assessed.
     pub is_witnessed: Option<bool>,
     /// Whether the peers may have done the duty without this node noticing.
     pub is_unobserved: bool,
@@ -127,20 +128,21 @@ pub struct Steps {
 /// A beacon node's work on a block, with times as in [`Steps`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Build {
-    /// When it was first asked.
+    /// When the block was first requested from this beacon node.
     pub requested_at: i64,
-    /// When it delivered its first block.
+    /// When the beacon node returned its first block.
     pub built: Option<i64>,
-    /// Whether it was asked too late, or was known to be unhealthy.
+    /// True if a failure does not count against the beacon node, because the request came too late or the beacon node was known to be
+    /// unhealthy.
     pub is_excused: bool,
-    /// Whether its block has no transactions.
+    /// True if the beacon node's block has no transactions.
     pub is_empty: bool,
-    /// Whether its block has another fee recipient than the cluster's.
+    /// True if the block's fee recipient differs from the cluster's.
     pub pays_other_address: bool,
 }
 
 impl Steps {
-    /// How the duty of this slot stands now.
+    /// Returns the outcome, as of slot `now`, of this duty for `slot`.
     pub(crate) fn outcome(&self, slot: Slot, now: Slot) -> Outcome {
         let is_over = slot.0 + 1 < now.0 || !self.missed.is_empty() || self.inclusion.left_out > 0;
         match self.succeeded() {
@@ -153,12 +155,12 @@ impl Steps {
         }
     }
 
-    /// How many of the expected signatures were published, without those that the chain is known to lack.
+    /// Returns how many of the expected signatures were published, excluding those known to be missing from the chain.
     pub(crate) fn succeeded(&self) -> usize {
         self.done.saturating_sub(self.inclusion.left_out).min(self.expected)
     }
 
-    /// The step that an unfinished duty has not passed. It stands in until the engine names a reason.
+    /// Returns the step at which an unfinished duty is stuck. This serves as the explanation until the engine reports a reason.
     pub(crate) fn stalled_at(&self, kind: DutyKind) -> Stall {
         if self.complete.is_some() {
             Stall::Publication
@@ -173,8 +175,8 @@ impl Steps {
         }
     }
 
-    /// By how many milliseconds a peer signed after half of the signers. A late block delays all alike, so it counts as no peer's
-    /// delay.
+    /// Returns how many milliseconds after the median signer this peer signed. A late block delays all signers equally, so it is not blamed
+    /// on any peer.
     pub fn delay_of(&self, peer: u8) -> Option<i64> {
         let at = self.signed_by.get(&peer)?;
         let mut times: Vec<i64> = self.signed_by.values().copied().collect();
@@ -203,16 +205,16 @@ pub enum Stall {
 /// How many of a duty's published signatures the chain includes or has left out. The fate of the others is unknown.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Inclusion {
-    /// How many the chain includes.
+    /// How many signatures the chain includes.
     pub included: usize,
-    /// The first block with any of them.
+    /// The slot of the first block that includes any of the signatures.
     pub included_in: Option<Slot>,
-    /// How many it should include by now, and does not.
+    /// How many signatures the chain should have included by now, but has not.
     pub left_out: usize,
 }
 
 impl Inclusion {
-    /// Counts what one more block includes.
+    /// Adds the results of checking one more block: `found` signatures included, and `left_out` overdue.
     pub fn add(&mut self, block: Slot, found: usize, left_out: usize) {
         self.included += found;
         if found > 0 {
@@ -239,7 +241,7 @@ impl History {
         History { started: Some(started), ..History::default() }
     }
 
-    /// Takes what the engine noticed at this time.
+    /// Updates the history with an event that the engine emitted at `now`.
     pub fn noticed(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
         match event {
             EngineEvent::Expected { duty, key } => {
@@ -303,7 +305,7 @@ impl History {
         }
     }
 
-    /// Takes what happened at this time.
+    /// Updates the history with an input that the engine received at `now`.
     pub fn happened(&mut self, input: &Input, now: Time, spec: &Spec) {
         match input {
             Input::Fetched { duty, info, .. } if !info.is_optimistic => {
@@ -328,7 +330,7 @@ impl History {
         }
     }
 
-    /// Takes what a block shows of a duty, unless the duty is forgotten.
+    /// Updates a duty's inclusion counts with `note`. Does nothing if the duty is no longer in the history.
     pub fn note_inclusion(&mut self, duty: Duty, note: impl FnOnce(&mut Inclusion)) {
         if let Some(steps) = self.duties.get_mut(&duty) {
             note(&mut steps.inclusion);
@@ -336,7 +338,7 @@ impl History {
         self.count_change();
     }
 
-    /// Takes the cluster's validators on the chain.
+    /// Replaces the on-chain state of the cluster's validators.
     pub fn set_validators(&mut self, validators: Arc<[ChainValidator]>) {
         self.slashed = validators
             .iter()
@@ -357,7 +359,7 @@ impl History {
         self.duties.get(&Duty::new(slot, DutyKind::Proposer))?.leader
     }
 
-    /// A number that grows with every change, so that a page knows when to load again.
+    /// Returns a counter that increases with every change, so that a web page knows when to reload.
     pub fn changes(&self) -> u64 {
         self.changes
     }
@@ -395,7 +397,7 @@ impl History {
     fn plan(&mut self, duties: &EpochDuties) {
         let first = || Planned { unknown: duties.unknown.clone(), ..Planned::default() };
         let planned = self.planned.entry(duties.epoch).or_insert_with(first);
-        // As in the engine, what was known stays if an answer lacks it.
+        // As in the engine, known duties are kept if a response omits their kind.
         let is_reported = |kind| !duties.unknown.contains(&kind);
         planned.unknown.retain(|kind| !is_reported(*kind));
         if is_reported(DutyKind::Proposer) {
@@ -417,7 +419,7 @@ impl History {
     }
 }
 
-/// The first slot of the epochs whose duties are all kept.
+/// Returns the first slot of the oldest epoch whose duties are all still kept.
 pub(crate) fn oldest_shown(now: Slot, spec: &Spec) -> Slot {
     spec.first_slot(Epoch(spec.epoch_of(now).0.saturating_sub(EPOCHS - 1)))
 }
@@ -509,7 +511,7 @@ mod tests {
         assert_eq!(steps.signers, BTreeSet::from([0, 1]));
         assert_eq!(steps.missed, BTreeSet::from([Reason::PartialsMissing]));
 
-        // An old attestation stays until enough later ones are there to judge by.
+        // An old attestation is kept until there are enough later ones to assess.
         for epochs in 3..=7 {
             assert!(history.duties.contains_key(&duty), "before epoch {epochs}");
             let later = Duty::new(Slot(70 + epochs * 32), DutyKind::Attester);

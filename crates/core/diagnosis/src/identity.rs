@@ -1,6 +1,6 @@
-//! What does not change while a node runs.
+//! The description of a node and its cluster, which does not change while the node runs.
 
-/// A node and its cluster.
+/// The fixed properties of a running node and its cluster, such as names, sizes and version.
 #[derive(Clone, Debug, Default)]
 pub struct Identity {
     /// The network's name.
@@ -9,21 +9,21 @@ pub struct Identity {
     pub lock_hash: eth::Root,
     /// How many operators there are.
     pub operators: usize,
-    /// Partial signatures that make a group signature.
+    /// The number of partial signatures needed for a group signature.
     pub threshold: usize,
     /// How many validators there are.
     pub validators: usize,
     /// This node's name among its peers.
     pub peer_name: String,
-    /// What this node calls itself; may be empty.
+    /// This node's self-chosen nickname; may be empty.
     pub nickname: String,
-    /// The cluster's name in the node's fleet, or else in its lock; may be empty.
+    /// The cluster's name in the node's fleet, or else the name in its lock; may be empty.
     pub cluster: String,
-    /// Whether the node is in a fleet, where commands need its directory.
+    /// True if the node is part of a fleet, so that commands must specify its directory.
     pub is_in_fleet: bool,
     /// The version of this program.
     pub version: String,
-    /// The commit it was built from.
+    /// The commit that this program was built from.
     pub git_hash: String,
     /// Every peer's name, in the operators' order.
     pub peers: Vec<String>,

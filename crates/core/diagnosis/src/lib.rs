@@ -1,4 +1,4 @@
-//! What a node observes, what that costs, and what its operator does next.
+//! Diagnoses a node: what it observes, what that costs, and what its operator should do next.
 //!
 //! ```text
 //!   node, simulator ──► Observations ──► Facts ──► diagnose ──► Verdict, with its findings
@@ -6,10 +6,11 @@
 //!                            └─► readiness, for the peers          └─► NodeStatus (/status.json) ──► commands, dashboard, alerts
 //! ```
 //!
-//! A *finding* is something that loses money or puts it at risk. It has a cause, a consequence and one next step. The screens and the
-//! alerts show findings, and do not judge for themselves. That holds for `phalanx check` too, whose [`probes`] are judged here.
+//! A *finding* is something that loses money or puts it at risk. It has a cause, a consequence and one next step. Commands, the dashboard
+//! and alerts only display findings, and make no assessments of their own. The same goes for `phalanx check`, whose [`probes`] are assessed
+//! here.
 //!
-//! **Never here:** a clock, a lock, a file or a socket. So the simulator can test the diagnosis against what its chain has lost
+//! **Never here:** a clock, a lock, a file or a socket. This lets the simulator test the diagnosis against the actual losses on its chain
 //! (`tests/it/situations.rs`).
 //!
 //! **Read next:** [`facts`], then [`diagnose`] and [`status`].

@@ -17,12 +17,12 @@ pub struct Vaults {
     genesis_fork_version: Version,
     /// The Withdrawal Vault, which is the withdrawal address of Lido's validators.
     pub withdrawal: Address,
-    /// The Execution Layer Rewards Vault, which has to be their fee recipient.
+    /// The Execution Layer Rewards Vault, which Lido's validators must use as their fee recipient.
     pub rewards: Address,
 }
 
-/// From "Core Protocol" in Lido's list of deployed contracts (<https://github.com/lidofinance/docs>). Each withdrawal vault is the proxy.
-/// Holesky is not built in, but can be run as a custom testnet.
+/// Lido's vaults on each network, from "Core Protocol" in its list of deployed contracts (<https://github.com/lidofinance/docs>). Each
+/// withdrawal vault address is the proxy's. Holesky is not built in, but can be run as a custom testnet.
 static DEPLOYMENTS: [Vaults; 5] = [
     deployment(
         "mainnet",
@@ -82,7 +82,7 @@ pub fn deployment_of(address: Address) -> Option<&'static Vaults> {
     DEPLOYMENTS.iter().find(|vaults| [vaults.withdrawal, vaults.rewards].contains(&address))
 }
 
-/// True for either vault of any network. Nobody may be asked to deposit for a validator that withdraws to one.
+/// Returns true for either Lido vault on any network. Users must never be advised to deposit for a validator that withdraws to one.
 pub fn is_vault(address: Address) -> bool {
     deployment_of(address).is_some()
 }
@@ -99,7 +99,7 @@ pub fn withdrawal_addresses(definition: &Definition) -> impl Iterator<Item = Add
     addresses.map(|addresses| addresses.withdrawal.address().unwrap_or_default())
 }
 
-/// Tells the reader not to deposit, if any of these withdrawal addresses is a vault.
+/// Returns a warning not to deposit if any of these withdrawal addresses is a Lido vault.
 pub fn deposit_warning(withdrawals: impl IntoIterator<Item = Address>) -> Option<&'static str> {
     withdrawals.into_iter().any(is_vault).then_some(
         "Never deposit or top up a validator that withdraws to a Lido vault: you would not get the ETH back. Lido funds its own \
@@ -107,7 +107,7 @@ pub fn deposit_warning(withdrawals: impl IntoIterator<Item = Address>) -> Option
     )
 }
 
-/// A warning for each fee recipient that does not fit its withdrawal address. Takes pairs of withdrawal address and fee recipient.
+/// Takes pairs of withdrawal address and fee recipient, and returns a warning for each fee recipient that is wrong under Lido's rules.
 pub fn fee_warnings(chain: Version, validators: impl IntoIterator<Item = (Address, Address)>) -> Vec<String> {
     let Some(vaults) = vaults(chain) else { return Vec::new() };
     let distinct: BTreeSet<_> = validators
@@ -139,13 +139,13 @@ pub fn fee_warnings(chain: Version, validators: impl IntoIterator<Item = (Addres
 pub struct Payout {
     /// The validator.
     pub key: GroupKey,
-    /// Its withdrawal address.
+    /// The validator's withdrawal address.
     pub withdrawal: Address,
-    /// Its fee recipient, after all changes.
+    /// The validator's current fee recipient, after all changes.
     pub fee_recipient: Address,
 }
 
-/// The Lido validators of an existing cluster whose fees miss the rewards vault.
+/// The Lido validators in an existing cluster whose fee recipient is not Lido's rewards vault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WrongFees {
     keys: Vec<GroupKey>,
@@ -155,7 +155,7 @@ pub struct WrongFees {
 }
 
 impl WrongFees {
-    /// Looks through `payouts`, which are some or all of a cluster with `cluster_size` validators.
+    /// Finds the Lido validators with a wrong fee recipient. `payouts` covers some or all of the cluster's `cluster_size` validators.
     pub fn find(
         chain: Version,
         payouts: impl IntoIterator<Item = Payout>,
@@ -177,7 +177,7 @@ impl WrongFees {
         format!("Wrong fee recipient for {}", count(self.keys.len(), "Lido validator"))
     }
 
-    /// The command that fixes it, and leaves the cluster's other validators alone.
+    /// Returns the command that fixes these fee recipients without affecting the cluster's other validators.
     pub fn command(&self) -> String {
         let command = format!("phalanx suggest fee-recipient {}", shown_address(self.rewards));
         if self.is_whole_cluster_lido {

@@ -1,5 +1,5 @@
-//! Which kinds of duties are being lost now, and why. It follows from the history of the duties, whose notices also give the report its
-//! reasons.
+//! Determines which kinds of duties are currently being missed, and why. It uses the duty history, which is built from the same engine
+//! events that supply the reasons in the earnings report.
 
 use duty::{DutyKind, Reason};
 use eth::Slot;
@@ -12,31 +12,32 @@ use crate::status::Subject;
 use crate::step::Step;
 use crate::words::{Advice, seconds};
 
-/// The cause of every duty that was missed in an outage, at whichever step it stopped.
+/// The cause shown for every duty that was missed during an outage, regardless of the step at which it stopped.
 pub const TOO_FEW_NODES: &str = "Too few nodes were online.";
 
-/// With so many epochs in the accounts, those find the losses that do not follow each other.
+/// Once the reward accounts cover this many epochs, they detect scattered attestation misses, and only consecutive misses count here.
 const ENOUGH_EPOCHS: usize = 32;
 
 const PENALTY: &str = "and each one loses its reward and incurs a penalty";
 const UNPAID: &str = "which costs no rewards but weakens the network";
 
-/// When a kind of duty counts as being lost: in `lost` of the latest `of` slots with it, one of which is among the `recent` last.
+/// Defines when a kind of duty counts as being lost: it was missed in `lost` of its latest `of` slots, at least one of which is among the
+/// latest `recent`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rule {
     /// The kind of duty.
     pub kind: DutyKind,
-    /// What is lost, as the beginning of a sentence.
+    /// The name of the lost duties, capitalised to start a sentence.
     pub what: &'static str,
-    /// What that costs, as the end of a sentence.
+    /// The cost of the loss, worded to end a sentence.
     pub(crate) cost: &'static str,
     lost: usize,
     of: usize,
     recent: usize,
 }
 
-/// A healthy cluster loses single votes and aggregates, and a sync committee message whenever a block is late. All that belongs to a
-/// proposal is rare, and counts at once. The costliest comes first.
+/// The loss rule for each kind of duty, costliest first. A healthy cluster occasionally misses an attestation or an aggregate, and misses a
+/// sync committee message whenever a block is late. Duties related to a proposal are rare, so a single miss counts.
 pub static RULES: [Rule; 8] = [
     Rule {
         kind: DutyKind::Proposer,
@@ -90,10 +91,10 @@ pub static RULES: [Rule; 8] = [
     },
 ];
 
-/// A kind of duty that is being lost.
+/// A kind of duty that is currently being missed, with the cause and the next step.
 #[derive(Debug)]
 pub struct Loss {
-    /// The rule that it breaks.
+    /// The loss rule that was triggered.
     pub rule: &'static Rule,
     pub(crate) advice: Advice,
 }
@@ -108,12 +109,13 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     RULES.iter().map(|rule| Subject::Loss(rule.kind)).chain(of_fees).map(Subject::name)
 }
 
-/// The frequent duties that are being lost after this slot, the costliest first. The attempts remember the loss of a rare one.
+/// Returns the frequent duties that are being missed after slot `after`, costliest first. Misses of rare duties are tracked in `Attempts`
+/// instead.
 pub fn losses(facts: &Facts, after: Slot) -> impl Iterator<Item = Loss> {
     RULES.iter().filter(|rule| rule.lost > 1).filter_map(move |rule| assess(rule, facts, after))
 }
 
-/// What follows from another loss is told with that one.
+/// Returns true if this duty was missed only because another one was. It is then reported with that other loss.
 pub(crate) fn is_consequence(tally: &Tally) -> bool {
     matches!(tally.reason, Some(Reason::AttestationUndecided | Reason::SyncMessageIncomplete))
 }
@@ -126,7 +128,7 @@ fn assess(rule: &'static Rule, facts: &Facts, after: Slot) -> Option<Loss> {
     let assessed = tallies.iter().filter(|tally| {
         tally.slot > after && !tally.is_awaited && !tally.is_unknown && !is_consequence(tally)
     });
-    // Too few nodes are one trouble, whatever they cost.
+    // An outage is a single problem, however many duties it costs.
     let is_lost = |tally: &Tally| is_missed(tally) && !tally.is_in_outage;
     let lost: Vec<&Tally> = assessed.clone().take(latest).filter(|tally| is_lost(tally)).collect();
     if lost.len() < rule.lost || !assessed.take(rule.recent).any(is_lost) {
@@ -136,12 +138,12 @@ fn assess(rule: &'static Rule, facts: &Facts, after: Slot) -> Option<Loss> {
     Some(Loss { rule, advice: advice(explained.unwrap_or(&lost[0]), rule.kind) })
 }
 
-/// Whether more than a tenth of a slot's signatures failed. The chain leaves single ones out now and then.
+/// Returns true if more than a tenth of a slot's signatures failed. It is normal for the chain to omit one occasionally.
 pub fn is_missed(tally: &Tally) -> bool {
     10 * tally.succeeded < 9 * tally.expected
 }
 
-/// Why signatures of a duty were lost. The engine names a reason only when the duty expires.
+/// Returns why a duty's signatures were lost, if known. The engine only reports a reason when the duty expires.
 pub fn cause(tally: &Tally, kind: DutyKind) -> Option<String> {
     match tally.reason {
         _ if tally.is_in_outage => Some(TOO_FEW_NODES.to_owned()),

@@ -3,10 +3,11 @@
 
 use crate::words::{capitalized, listed};
 
-/// After these words a number is a place in the cluster after a change, which is not yet anybody's.
+/// Phrases that introduce an operator's future position after a change. That position is not anybody's yet, so it gets no nickname.
 const BEFORE_A_FUTURE_NUMBER: [&str; 2] = ["becomes ", "joins as "];
 
-/// The text with each operator's full name. `names` are those of the status, such as `operator 2 (anna, iron-horse)`.
+/// Expands each operator number in `text` to the operator's full name. `names` come from the status, such as `operator 2 (anna,
+/// iron-horse)`.
 pub fn with_nicknames(text: &str, names: &[String]) -> String {
     let mut named = String::new();
     let mut rest = text;

@@ -1,5 +1,5 @@
-//! Judges which nodes can sign the next duty. Fault tolerance, restart advice and the end of alerts all follow from this one judgement, and
-//! each node sends its peers the result for itself (docs/protocol/diagnosis.md).
+//! Assesses which nodes can sign the next duty. Fault tolerance, restart advice and the resolution of alerts all derive from this one
+//! assessment, and each node sends its own result to its peers (docs/protocol/diagnosis.md).
 
 use wire::charon::Ability;
 
@@ -9,20 +9,21 @@ use crate::readiness::Readiness;
 use crate::status::{NodeState, NodeVerdict};
 use crate::words::capitalized;
 
-/// A peer does not sign if the attestations that lack its signature span this many slots. One or two may be lost on the way.
+/// A peer counts as not signing once the attestations without its signature span this many slots. One or two signatures may simply be lost
+/// in transit.
 const UNSIGNED_SLOTS: u64 = 3;
 
-/// The verdict on each node, and their sums.
+/// The verdict on each node, plus cluster-wide totals.
 pub(crate) struct Nodes {
-    /// In the operators' order.
+    /// The verdict on each node, in operator order.
     pub(crate) all: Vec<NodeVerdict>,
     pub(crate) able: usize,
     pub(crate) starting: usize,
-    /// This node and the peers that answer it.
+    /// The number of reachable nodes: this node, plus the connected peers that respond.
     pub(crate) reached: usize,
     needed: usize,
     pub(crate) has_quorum: bool,
-    /// Whether this node has just started, and has not met all peers yet.
+    /// True if this node has just started, and has not yet connected to all peers.
     pub(crate) is_connecting: bool,
     pub(crate) stands_still: bool,
 }
@@ -54,18 +55,18 @@ impl Nodes {
         }
     }
 
-    /// Whether the nodes that this one does not reach are enough to work without it.
+    /// Returns true if the nodes that this node cannot reach could form a quorum without it.
     pub(crate) fn may_others_have_quorum(&self) -> bool {
         self.all.len() - self.reached >= self.needed
     }
 
-    /// Whether the cluster lacks nodes that will not come by themselves.
+    /// Returns true if too few nodes can sign, even counting those that are still starting.
     pub(crate) fn are_too_few(&self) -> bool {
         self.able + self.starting < self.needed
     }
 }
 
-/// What this node reports to its peers: its own state in its own diagnosis.
+/// Returns the signing ability that this node reports to its peers, based on its own diagnosis.
 pub fn own_ability(facts: &Facts) -> Ability {
     match Nodes::assess(facts).all[facts.me].state {
         NodeState::Starting => Ability::Waits,
@@ -75,17 +76,17 @@ pub fn own_ability(facts: &Facts) -> Ability {
     }
 }
 
-/// The operator and its node's state, as the beginning of a sentence.
+/// Formats the operator and the state of their node as the start of a sentence.
 pub(crate) fn in_words(node: &NodeVerdict) -> String {
     capitalized(&format!("{} {}", node.operator, node.text))
 }
 
-/// Whether too few peers explain that this node is not ready. That is the cluster's trouble then, and not this node's.
+/// Returns true if this node is not ready because it has too few peers. That is the cluster's problem, rather than this node's.
 pub(crate) fn waits_for_peers(readiness: Readiness, has_quorum: bool) -> bool {
     readiness == Readiness::TooFewPeers || (readiness == Readiness::LedgerUnwitnessed && !has_quorum)
 }
 
-/// Whether this node has started too recently to miss the peer.
+/// Returns true if the peer has not connected yet, but this node started too recently to count it as offline.
 pub(crate) fn is_unmet(facts: &Facts, position: usize) -> bool {
     let node = &facts.nodes[position];
     let is_known = position == facts.me || node.is_connected || node.has_reported || node.has_other_lock;

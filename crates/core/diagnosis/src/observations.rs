@@ -1,4 +1,5 @@
-//! All that a running node has observed of itself, its peers and its beacon nodes. The node's parts write here, and so does the simulator.
+//! Everything that a running node has observed about itself, its peers and its beacon nodes. The node's components write here, and so does
+//! the simulator.
 
 mod ability;
 #[cfg(test)]
@@ -44,37 +45,37 @@ use crate::shares::SharesFacts;
 use crate::status::{Change, Subject};
 use crate::validator_status::ValidatorSummary;
 
-/// The latest state of the beacon node that is asked first.
+/// The latest state of the beacon node that is queried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BeaconNode {
-    /// It does not answer.
+    /// The beacon node is not responding.
     Down,
-    /// It answers.
+    /// The beacon node is responding.
     Up {
-        /// Whether it is syncing.
+        /// Whether the beacon node is syncing.
         syncing: bool,
-        /// How many slots it is behind.
+        /// How many slots the beacon node is behind.
         behind: u64,
-        /// The number of its peers, if it reports that.
+        /// The beacon node's peer count, if it reports one.
         peers: Option<u64>,
     },
 }
 
 /// The node's keystores and remote signers.
 pub trait OwnSigners: Send + Sync {
-    /// Whether one of them has this validator's key share.
+    /// Returns true if any of these signers has this validator's key share.
     fn has_share_of(&self, key: &GroupKey) -> bool;
     /// The name of the signer that should sign for this validator.
     fn name_for(&self, key: &GroupKey) -> String;
-    /// How many validators they sign for.
+    /// Returns the number of validators that these signers sign for.
     fn validator_count(&self) -> usize;
-    /// Whether one of them has this name.
+    /// Returns true if any of these signers has this name.
     fn includes(&self, name: &str) -> bool;
-    /// Whether only the signers with these names have some validator's key share.
+    /// Returns true if some validator's key share is held only by the named signers.
     fn depends_on(&self, names: &BTreeSet<String>) -> bool;
 }
 
-/// The state of a node and its surroundings.
+/// The latest observed state of a node, its peers and its beacon nodes. The diagnosis takes its facts from here.
 #[derive(Default)]
 pub struct Observations {
     /// How many other peers make a quorum with this node.
@@ -89,54 +90,54 @@ pub struct Observations {
     pub(crate) outages: Outages,
     /// What the peers have reported about themselves.
     pub peers: PeerReports,
-    /// Which of the connected peers answer.
+    /// Tracks which connected peers are responding.
     pub liveness: Liveness,
-    /// The round trip of the latest successful ping to each peer.
+    /// The round-trip time of the latest successful ping to each peer.
     pub pings: BTreeMap<PeerIndex, Duration>,
-    /// What the connections to the peers depend on.
+    /// The single points of failure in this node's connections to its peers.
     pub ways: Ways,
-    /// The peers whose lock differs from this node's, although no switch explains that.
+    /// The peers whose lock differs from this node's, where no lock switch explains the difference.
     pub other_locks: BTreeSet<PeerIndex>,
     /// The cluster's protocol, once it is known.
     pub protocol: Option<ClusterProtocol>,
-    /// Whether most peers contradict this machine's clock.
+    /// True if most peers' clocks disagree with this machine's.
     pub is_clock_wrong: bool,
 
-    /// `None` until a beacon node's first poll has ended.
+    /// The state of the beacon node that is queried first. `None` until the first poll completes.
     pub beacon: Option<BeaconNode>,
-    /// The names of this node's beacon nodes without secrets, in the configured order.
+    /// The names of this node's beacon nodes, without credentials, in the configured order.
     pub beacon_endpoints: Vec<String>,
-    /// The positions of those that report zero peers.
+    /// The positions of this node's beacon nodes that report zero peers.
     pub peerless_beacon_nodes: BTreeSet<usize>,
     /// The engine's latest review of the cluster's beacon nodes.
     pub beacon_overview: Option<Arc<Overview>>,
-    /// The present lapses, each with what the beacon node has answered.
+    /// The current degradations, each with the beacon node's response.
     pub(crate) degradations: BTreeMap<Degradation, String>,
-    /// Which of this node's beacon nodes schedule other forks than it follows.
+    /// This node's beacon nodes whose fork schedule differs from the one that the node follows.
     pub fork_dissent: Option<ForkDissent>,
-    /// The epoch in which the beacon nodes have last told their finalized epoch, and that finalized epoch.
+    /// The epoch in which the beacon nodes last reported finality, and the finalized epoch that they reported.
     pub finality: Option<(Epoch, Epoch)>,
-    /// Whether duties of the current epoch are missing.
+    /// True if some of the current epoch's duties have not been fetched.
     pub are_duties_unknown: bool,
     pub(crate) heads: Heads,
-    /// Whether the network always has transactions, so that a block without any shows a fault.
+    /// True if the network always has transactions, so that an empty block indicates a fault.
     pub expects_transactions: bool,
 
     /// When a validator client last sent a request.
     pub client_seen_at: Time,
-    /// Whether the validator API is on, so that a validator client may have the key shares that the node's own signers lack.
+    /// True if the validator API is enabled, so that a validator client may hold key shares that the node's own signers do not.
     pub has_validator_api: bool,
     /// The node's own signers, if it has any.
     pub signers: Option<Arc<dyn OwnSigners>>,
-    /// How many of them have not yet reported their key shares for the first time.
+    /// The number of this node's signers that have not yet made their first report of key shares.
     pub starting_signers: usize,
-    /// The names of the remote signers that have stopped answering.
+    /// The names of the remote signers that have stopped responding.
     pub silent_signers: BTreeSet<String>,
-    /// Whether the node has keystores, and none has opened.
+    /// True if the node has keystores, but could not decrypt any of them.
     pub are_keystores_locked: bool,
-    /// The progress of the decryption, while it lasts.
+    /// The progress of keystore decryption, while it is running.
     pub opened_keystores: Option<OpenedKeystores>,
-    /// What is signed with this node's key shares.
+    /// Tracks which validators' permitted attestations this node's key shares have signed.
     pub signing: SigningCoverage,
     /// Whether a signer or a validator client has submitted a signature since the start, valid or not.
     pub(crate) has_submitted: bool,
@@ -145,28 +146,28 @@ pub struct Observations {
 
     /// Why slashable signatures are withheld, if they are.
     pub withheld: Option<Reason>,
-    /// What the node waits for until it trusts its ledger.
+    /// The pending rollback check: what the node is waiting for before it trusts its ledger.
     pub start_check: Option<StartCheck>,
     /// Whether the latest write to the slashing ledger failed.
     pub is_ledger_closed: bool,
-    /// Whether the node still watches if another client signs with its validators' keys.
+    /// True while the node is still checking whether another client signs with its validators' keys.
     pub is_checking_for_doppelgangers: bool,
-    /// The slashed validators that hold the brake.
+    /// The slashed validators that have triggered the brake.
     pub(crate) brake: Vec<ValidatorIndex>,
-    /// The room on the ledger's disk.
+    /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
-    /// Each risk with the time until which it counts.
+    /// Each risk, with the time at which it expires.
     pub(crate) risks: BTreeMap<Risk, Time>,
-    /// The risks and lapses that a successful attempt has ruled out at some time since the start.
+    /// The risks and degradations that a successful attempt has ruled out at some point since startup.
     pub(crate) ruled_out: Vec<Subject>,
 
     /// Whether this process has started from a restored backup.
     pub is_restored: bool,
-    /// Whether all peers or the own operator confirm that the restored key shares are still the cluster's.
+    /// True if all peers, or this node's operator, have confirmed that the restored key shares are still the cluster's current ones.
     pub are_shares_confirmed: bool,
-    /// The peers that have not confirmed the restored key shares, if the node needs its operator's word in their place.
+    /// The peers that have not confirmed the restored key shares, if this node's operator must confirm in their place.
     pub unconfirming_peers: Option<Vec<(PeerIndex, PeerLock)>>,
-    /// Whether more peers than may lie show that the key shares are replaced.
+    /// True if more than f peers show that this node's key shares have been replaced.
     pub are_shares_replaced: bool,
     /// The last epoch in which this node's key shares sign, if new ones replace them.
     pub last_epoch: Option<Epoch>,
@@ -176,40 +177,40 @@ pub struct Observations {
     pub has_backup: bool,
     /// Why the operator should make a backup now.
     pub backup_need: Option<BackupNeed>,
-    /// Why lines of the operator's settings are unknown or invalid.
+    /// One error message for each unknown or invalid line in the operator's settings.
     pub ignored_settings: Vec<String>,
-    /// The files and directories with secrets that other users can read. `None` until the node has looked.
+    /// The files and directories with secrets that other users can read. `None` until the node has checked.
     pub exposed_secrets: Option<Vec<String>>,
     /// The state of the validator client's proposer config.
     pub proposer_config: crate::facts::ProposerConfigState,
-    /// What becomes of this node's former key shares. The text is only shown.
+    /// Describes what will happen to this node's old key shares. For display only.
     pub old_shares: Option<String>,
-    /// Who keeps the parcel of this node, or how far a restored one is with it. The text is only shown.
+    /// Describes which peers store this node's share bundle, or a restored node's progress in fetching it. For display only.
     pub recovery: Option<String>,
     /// The suggested changes of the cluster, the oldest first.
     pub changes: Vec<Change>,
 
-    /// Where each validator of the lock stands, in the lock's order. It is empty until a beacon node has answered.
+    /// The status of each validator, in lock order. Empty until a beacon node has responded.
     pub validators: Arc<Vec<ValidatorSummary>>,
-    /// The epoch at whose start the cluster's last known seat in a coming sync committee ends.
+    /// The epoch at whose start the cluster's last known upcoming sync committee membership ends.
     pub sync_membership_end: Option<Epoch>,
     /// The exits that operators have signed.
     pub exits: Exits,
-    /// What became of the last epochs' duties.
+    /// The progress and outcome of the duties in recent epochs.
     pub history: History,
-    /// What became of each party's latest attempt, also before this start.
+    /// The result of each component's latest attempt, including attempts from before the last restart.
     pub attempts: Attempts,
     /// The latest slot whose attestations were missed, or may have been.
     pub(crate) latest_missed_attestation: Option<eth::Slot>,
-    /// What the accounts say of the latest attestations.
+    /// The assessment of recent attestation rewards, from the reward accounts.
     pub earning: Earning,
-    /// The latest proposal in the accounts.
+    /// The latest block proposal in the reward accounts.
     pub latest_booked_block: Option<BookedBlock>,
-    /// The latest broken promise of a builder that the cluster still trusts, however old it is.
+    /// The latest payment that a still-trusted builder promised and failed to make, however long ago.
     pub broken_trust: Option<BrokenTrust>,
-    /// Whether the cluster has settled which builders it asks from Gloas on.
+    /// This node's builder configuration, and how it differs from its peers'.
     pub builders: BuilderStatus,
-    /// What the tests of the readiness for Gloas have found.
+    /// The results of the Gloas readiness tests.
     pub gloas: GloasResults,
     /// When each current problem was first seen.
     pub onsets: Onsets,
@@ -242,7 +243,7 @@ impl Observations {
         self.history.count_change();
     }
 
-    /// Begins or renews a lapse with the beacon node's answer, or ends it with `None`.
+    /// Starts or renews a degradation with the beacon node's response, or clears it if `response` is `None`.
     pub fn note_degradation(&mut self, degradation: Degradation, response: Option<String>) {
         match response {
             Some(response) => _ = self.degradations.insert(degradation, response),
@@ -253,7 +254,7 @@ impl Observations {
         }
     }
 
-    /// Begins or ends a risk.
+    /// Marks a risk as active or cleared.
     pub fn note_risk(&mut self, risk: Risk, is_present: bool) {
         if is_present {
             self.note_risk_until(risk, Time(i64::MAX));
@@ -269,7 +270,7 @@ impl Observations {
         }
     }
 
-    /// Records a risk whose end the node cannot see.
+    /// Records a risk that expires at `end`, for risks whose end the node cannot observe.
     pub fn note_risk_until(&mut self, risk: Risk, end: Time) {
         self.risks.insert(risk, end);
     }
@@ -279,7 +280,7 @@ impl Observations {
         self.signers.as_ref().is_some_and(|signers| signers.has_share_of(key))
     }
 
-    /// The conditions for earning under Gloas that this node's parties are not known to meet.
+    /// Returns the requirements for earning under Gloas that this node's components are not known to meet.
     pub fn gloas_gaps(&self) -> Vec<Gap> {
         let mut gaps = self.gloas.gaps(|position| {
             let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));

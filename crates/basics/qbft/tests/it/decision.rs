@@ -105,7 +105,7 @@ fn a_peer_that_missed_the_decision_gets_the_proof_and_decides() {
 
 #[test]
 fn a_round_change_that_came_before_the_decision_gets_the_decision_in_reply() {
-    // Its sender will not ask again until its round ends, and a doubled round ends late.
+    // The sender will not send another ROUND_CHANGE until its round ends, and a doubled round ends late.
     let mut node = Node::started(3);
     node.receive_all(commits(&[0, 1], 1, A));
     node.receive(round_change(2, 3));

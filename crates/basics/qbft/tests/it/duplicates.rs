@@ -1,11 +1,11 @@
-//! A repeated message changes nothing.
+//! Tests that a duplicate message changes nothing.
 //!
-//! This is tested for one repetition at any time of any run. The state stays the same, so the same holds for any number of
-//! repetitions. Two outputs are repeated on purpose, and neither changes the state:
+//! One duplicate is tested at every point of every run. The state stays the same, so the result extends to any number of duplicates. Two
+//! outputs are repeated on purpose, and neither changes the state:
 //!
-//! - A message that broke a rule is reported whenever it comes.
-//! - After the decision a ROUND_CHANGE from before it gets the proof, as one that is new: its sender has not decided.
-//!   So it does once, and is counted among the answers that this peer can get.
+//! - A message that broke a rule is reported every time it arrives.
+//! - After the decision, a duplicate of an earlier ROUND_CHANGE gets the proof just as a new one would, because its sender has not decided.
+//!   This happens once, and counts towards that peer's resend limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ struct Listener {
 struct Received {
     message: Message,
     faults: Vec<Fault>,
-    /// Whether it has arrived since the decision. Then its sender has its answer.
+    /// Whether the message has arrived since the decision, in which case its sender already has the response.
     after_decision: bool,
 }
 
@@ -95,7 +95,7 @@ fn faults(out: &[Output]) -> Vec<Fault> {
 /// The state of an instance.
 struct State {
     memory: String,
-    /// The answers that each peer got.
+    /// The responses sent to each peer.
     responses: String,
 }
 

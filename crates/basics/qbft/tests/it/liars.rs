@@ -20,7 +20,7 @@ pub(crate) enum Lie {
     Forgery,
     /// Repeats messages of others without their justifications, or with other ones.
     Replay,
-    /// Takes part, and asks some peers to skip to some rounds.
+    /// Participates normally, but sends SKIPs for some rounds to some peers.
     Skipping,
     /// All of these at random.
     Everything,
@@ -33,7 +33,7 @@ pub(crate) struct Liar {
     me: PeerIndex,
     config: Config,
     received: Vec<Message>,
-    /// How many more received messages it may answer with lies. Without a limit, liars would answer each other endlessly.
+    /// How many more received messages this liar may respond to with lies. Without a limit, liars would respond to each other forever.
     responses_left: u32,
 }
 

@@ -63,7 +63,7 @@ impl NetworkFaults {
 pub(crate) struct Rules {
     /// The peers below this position prepare their own values and shorten repeated turns. Only they send and get SKIPs.
     pub(crate) fast_peers: u8,
-    /// After how long they ask to skip a round while the network is stable. Until then it is between a half and three halves of this.
+    /// How long fast peers wait before requesting a skip, once the network is stable. Before that, they wait 0.5 to 1.5 times as long.
     pub(crate) timeout_ms: Option<u64>,
     /// How many different values the peers have.
     pub(crate) views: u8,
@@ -380,7 +380,7 @@ impl Network {
         }
     }
 
-    /// Lets the peer's patience with the round run out later. Until the network is stable, it may take the next leader for absent too.
+    /// Schedules the peer's skip timeout for this round. Until the network is stable, the peer may skip the next leader's round too.
     fn plan_skip(&mut self, peer: PeerIndex, round: Round) {
         let Some(mut timeout_ms) = self.rules.timeout_ms.filter(|_| self.rules.is_fast(peer)) else {
             return;

@@ -137,7 +137,7 @@ fn an_equivocating_leader_gets_one_prepare() {
 
 #[test]
 fn an_equivocating_leader_gets_one_prepare_after_a_jump_too() {
-    // Charon #4624: a jump to the round of the first proposal forgot that it had been answered.
+    // Charon #4624: after jumping to the round of the first proposal, a node forgot that it had already sent a PREPARE.
     let mut node = Node::started(3);
     node.accept(A);
     node.accept(B);

@@ -10,7 +10,7 @@ use qbft::{
 /// With this offset and four peers, peer r − 1 leads round r.
 pub(crate) const OFFSET: u64 = 3;
 
-/// A value, told apart by one byte.
+/// Returns a test value, identified by one byte.
 pub(crate) const fn value(byte: u8) -> Hash {
     Hash([byte; 32])
 }

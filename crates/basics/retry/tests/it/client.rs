@@ -1,4 +1,4 @@
-//! A node that needs some answers in each slot, and asks for them in one of three ways. All times are milliseconds.
+//! A simulated node that needs several responses in each slot, and requests them with one of three strategies. Times are in milliseconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ pub(crate) const TICK_MS: u64 = 20;
 pub(crate) enum Way {
     Once,
     Rule,
-    /// Like release 0.6.0: an overdue request is repeated at doubling intervals, and a repetition's refusal counts.
+    /// Like release 0.6.0: an overdue request is resent at doubling intervals, and a rejected duplicate fails the request.
     Doubling,
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct World {
 
 #[derive(Debug)]
 pub(crate) struct Outcome {
-    /// When in its slot each answer has come.
+    /// When each response arrived, relative to its slot.
     pub(crate) responses: BTreeMap<usize, u64>,
     pub(crate) requests: usize,
     pub(crate) has_drained: bool,

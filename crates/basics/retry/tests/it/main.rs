@@ -1,4 +1,4 @@
-//! The rule against seeded signers and beacon nodes, compared with asking once and waiting.
+//! Tests the retry policy against seeded signers and beacon nodes, and compares it with sending each request once and waiting.
 
 mod client;
 mod properties;

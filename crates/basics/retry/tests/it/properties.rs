@@ -38,10 +38,10 @@ fn seeded(seed: u64) -> World {
     }
 }
 
-/// Whether this way gets every answer that asking once gets, and lets the queue drain.
+/// Returns true if this strategy gets every response that a single attempt would get, and lets the queue drain.
 ///
-/// No rule can tell a stall from a dead connection without one more request, whose work delays all behind it. So after a stall, answers
-/// count only if asking once gets them with the time of two requests to spare.
+/// No policy can distinguish a stall from a dead connection without one more request, which delays everything queued behind it. So after a
+/// stall, a response counts only if a single attempt gets it with two requests' worth of time to spare.
 fn is_never_worse(world: &World, way: Way) -> bool {
     let spare_ms = if world.habits.stall.is_empty() { 0 } else { 2 * world.habits.work_ms };
     let mut once = world.run(Way::Once).responses;

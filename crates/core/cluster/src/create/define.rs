@@ -1,4 +1,4 @@
-//! Makes cluster definitions: for `create` on one machine, and for a key ceremony.
+//! Builds cluster definitions, both for `create` on one machine and for a key ceremony.
 
 use eth::{Address, Root};
 
@@ -6,7 +6,7 @@ use super::{Options, Randomness, timestamp};
 use crate::definition::{DefinitionCheck, MAX_VALIDATORS};
 use crate::{Addresses, Creator, Definition, Enr, Error, FormatVersion, OperatorEntry};
 
-/// What the definition of a key ceremony holds beyond [`Options`].
+/// The settings that a key ceremony's definition needs in addition to [`Options`].
 #[derive(Clone, Debug)]
 pub struct DefinitionOptions {
     /// The version of the format: v1.10 or v1.11.
@@ -15,7 +15,7 @@ pub struct DefinitionOptions {
     pub dkg_algorithm: String,
     /// The number of validators to create.
     pub validators: usize,
-    /// The operators' node records, in their order.
+    /// The operators' ENRs, in operator order.
     pub enrs: Vec<Enr>,
     /// The operators' wallets, which must sign the definition: one for each operator, or none.
     pub wallets: Vec<Address>,
@@ -23,11 +23,10 @@ pub struct DefinitionOptions {
     pub creator: Option<Address>,
 }
 
-/// Makes the definition for a key ceremony, with hashes and without signatures. The number of nodes is that of the
-/// records.
+/// Builds the definition for a key ceremony, hashed but unsigned. The cluster has one node per ENR.
 ///
 /// # Errors
-/// An option is invalid, or two records have the same key.
+/// An option is invalid, or two ENRs have the same key.
 pub fn new_definition(
     options: &Options,
     definition_options: &DefinitionOptions,
@@ -49,7 +48,7 @@ pub fn new_definition(
     Ok(definition)
 }
 
-/// A definition of version v1.10 without creator and hashes.
+/// Builds a v1.10 definition, leaving the creator and the hashes empty.
 pub(super) fn define(
     options: &Options,
     validators: usize,
@@ -77,7 +76,7 @@ pub(super) fn define(
     })
 }
 
-/// A random UUID (RFC 9562, version 4) in upper case, as cluster files have it.
+/// Generates a random UUID (RFC 9562, version 4) in upper case, as in cluster files.
 fn uuid(randomness: Randomness<'_>) -> String {
     let mut bytes = [0; 16];
     randomness(&mut bytes);

@@ -22,13 +22,13 @@ pub struct Options {
     pub name: String,
     /// The number of nodes, at least 3.
     pub nodes: u8,
-    /// The number of shares that make a signature. The default, and the minimum, is the quorum.
+    /// The number of partial signatures needed for a full signature. The default, and the minimum, is the quorum.
     pub threshold: Option<u8>,
     /// The fee recipients: either one address for all validators, or one address per validator.
     pub fee_recipients: Vec<Address>,
     /// The withdrawal addresses: either one address for all validators, or one address per validator.
     pub withdrawals: Vec<Address>,
-    /// The chain.
+    /// The Ethereum network that the cluster validates on.
     pub network: Network,
     /// The deposits to sign for each new validator, in Gwei. Empty means the defaults, which include 32 ETH.
     pub deposit_amounts: Vec<u64>,

@@ -1,4 +1,4 @@
-//! Timestamps for definitions and for people.
+//! Formats timestamps for cluster definitions and for display.
 
 use time::UtcDateTime;
 
@@ -8,13 +8,13 @@ pub(super) fn rfc3339(unix_seconds: u64) -> String {
     format!("{date}T{time}Z")
 }
 
-/// Formats Unix seconds as `2026-11-21 07:46:00 UTC`. Operators in different time zones read the same.
+/// Formats Unix seconds as `2026-11-21 07:46:00 UTC`, so that operators in different time zones see the same text.
 pub fn utc_time(unix_seconds: u64) -> String {
     let (date, time) = date_and_time(unix_seconds);
     format!("{date} {time} UTC")
 }
 
-/// A later time than the end of the year 9999 is shown as that end.
+/// Splits Unix seconds into a date and a formatted time of day. Later times are clamped to the end of the year 9999.
 fn date_and_time(unix_seconds: u64) -> (time::Date, String) {
     let seconds = i64::try_from(unix_seconds).unwrap_or(i64::MAX);
     let at = UtcDateTime::from_unix_timestamp(seconds).unwrap_or(UtcDateTime::MAX);

@@ -1,10 +1,10 @@
-//! The checks of a definition before a key ceremony.
+//! Validates a cluster definition before a key ceremony.
 
 use super::Definition;
 use crate::checksum::is_mistyped;
 use crate::{Error, FormatVersion};
 
-/// The key generation algorithms that a definition can name.
+/// The key generation algorithms that a definition may specify.
 const KEY_ALGORITHMS: [&str; 3] = ["default", "frost", "pedersen"];
 /// The only consensus protocol.
 const CONSENSUS_PROTOCOL: &str = "qbft";
@@ -12,9 +12,9 @@ const CONSENSUS_PROTOCOL: &str = "qbft";
 /// One check of a definition. Wallets' signatures are checked by [`Definition::check_signatures`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DefinitionCheck {
-    /// The stored hashes are those of the content.
+    /// The stored hashes match the content.
     Hashes,
-    /// Every operator has a valid node record, and its own key.
+    /// Every operator has a valid ENR with a distinct key.
     Operators,
     /// The threshold is high enough to prevent two conflicting signatures.
     Threshold,
@@ -22,7 +22,7 @@ pub enum DefinitionCheck {
     Addresses,
     /// The deposits are enough to activate a validator.
     Deposits,
-    /// The key generation algorithm and the consensus protocol exist.
+    /// The key generation algorithm and the consensus protocol are known.
     Algorithms,
 }
 
@@ -39,10 +39,10 @@ impl DefinitionCheck {
 }
 
 impl Definition {
-    /// Makes one check, independent of the others.
+    /// Runs one check, independently of the others.
     ///
     /// # Errors
-    /// The first fault that the check finds in the definition.
+    /// The first problem that the check finds in the definition.
     pub fn check(&self, check: DefinitionCheck) -> Result<(), Error> {
         match check {
             DefinitionCheck::Hashes => self.check_hashes(),

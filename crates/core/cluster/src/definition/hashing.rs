@@ -1,5 +1,5 @@
-//! The two hashes of a definition (docs/protocol/wire.md 1.4). The file format fixes which fields are hashed, in which
-//! order and how.
+//! Computes a definition's config hash and definition hash (docs/protocol/wire.md 1.4). The file format dictates which fields are hashed,
+//! in which order, and how.
 
 use eth::Root;
 
@@ -8,23 +8,22 @@ use crate::FormatVersion::{V1_0, V1_1, V1_2, V1_4, V1_8, V1_9, V1_10, V1_11};
 use crate::hash::HashWalker;
 use crate::{AddressText, Error, FormatVersion, StoredHash, k1};
 
-/// Most operators a definition can list.
+/// The maximum number of operators in a definition.
 pub(crate) const MAX_OPERATORS: usize = 256;
-/// Most validators a definition can list.
+/// The maximum number of validators in a definition.
 pub(crate) const MAX_VALIDATORS: usize = 65_536;
-/// Most deposits of one validator.
+/// The maximum number of deposits per validator.
 pub(crate) const MAX_DEPOSITS: usize = 256;
-/// Most 65-byte signatures of one smart-contract wallet (v1.11).
+/// The maximum number of 65-byte signatures from one smart-contract wallet (v1.11).
 const MAX_WALLET_SIGNATURES: usize = 32;
 const ADDRESS_LENGTH: usize = 20;
 
 /// The fields that a hash covers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
-    /// The configuration that operators sign: all fields but records and signatures, which operators add one after the
-    /// other.
+    /// The configuration that operators sign: all fields except ENRs and signatures, which the operators add later, one by one.
     Config,
-    /// Everything.
+    /// All fields, including ENRs and signatures.
     Whole,
 }
 
@@ -39,7 +38,7 @@ impl Definition {
         Ok(self)
     }
 
-    /// Checks that both stored hashes are those of the content.
+    /// Checks that both stored hashes match the content.
     ///
     /// # Errors
     /// [`Error::HashMismatch`]: the file was edited or damaged. Other errors: a field does not fit the format.
@@ -48,19 +47,19 @@ impl Definition {
         StoredHash::Definition.check(self.definition_hash, self.compute_definition_hash()?)
     }
 
-    /// The hash of the configuration that operators sign, without records and signatures.
+    /// Computes the hash of the configuration that operators sign, which excludes ENRs and signatures.
     ///
     /// # Errors
-    /// [`Error::TooLong`]: a text or a list is longer than the format allows.
+    /// [`Error::TooLong`]: a string or a list is longer than the format allows.
     pub fn compute_config_hash(&self) -> Result<Root, Error> {
         self.hash(Scope::Config)
     }
 
-    /// The hash of the whole definition.
+    /// Computes the hash of the whole definition.
     ///
     /// # Errors
-    /// [`Error::TooLong`]: a field is longer than the format allows. [`Error::Field`]: a wallet's signatures in v1.11
-    /// are not of 65 bytes each.
+    /// [`Error::TooLong`]: a field is longer than the format allows. [`Error::Field`]: in v1.11, a wallet signature's length is not a
+    /// multiple of 65 bytes.
     pub fn compute_definition_hash(&self) -> Result<Root, Error> {
         self.hash(Scope::Whole)
     }
@@ -77,7 +76,7 @@ impl Definition {
         Ok(Root(walker.root()))
     }
 
-    /// v1.0 to v1.2: texts are hashed as written, without their lengths.
+    /// Hashes the fields of a v1.0 to v1.2 definition. Strings are hashed as written, without their lengths.
     fn put_texts(
         &self,
         addresses: &ValidatorAddresses,
@@ -120,7 +119,7 @@ impl Definition {
         walker.merkleize(start);
     }
 
-    /// v1.3 and v1.4: lengths are mixed in; absent addresses and signatures add no chunk.
+    /// Hashes the fields of a v1.3 or v1.4 definition. Lengths are mixed in, and absent addresses and signatures add no chunk.
     fn put_v1_3(
         &self,
         addresses: &ValidatorAddresses,
@@ -140,7 +139,7 @@ impl Definition {
         Ok(())
     }
 
-    /// v1.5 and later: one pair of addresses for each validator, and fields appended version by version.
+    /// Hashes the fields of a v1.5 or later definition, which has one address pair per validator. Later versions append their new fields.
     fn put_v1_5(
         &self,
         addresses: &[ValidatorAddresses],
@@ -226,7 +225,7 @@ fn put_addresses(addresses: &[ValidatorAddresses], walker: &mut HashWalker) -> R
     walker.merkleize_list("validators", list, addresses.len(), MAX_VALIDATORS)
 }
 
-/// An absent address adds no chunk up to v1.4, and a chunk of zeros since.
+/// Hashes an address. An absent address adds no chunk up to v1.4, and a zero chunk in later versions.
 fn put_address(
     field: &'static str,
     address: &AddressText,
@@ -240,8 +239,8 @@ fn put_address(
     walker.put_fixed(field, address.bytes(), ADDRESS_LENGTH)
 }
 
-/// A wallet's signature: up to v1.4 as it is, up to v1.10 as 65 bytes, since then as a list of 65 bytes each, for
-/// the several owners of a smart-contract wallet.
+/// Hashes a wallet signature: as is up to v1.4, and as exactly 65 bytes up to v1.10. Later versions hash a list of 65-byte signatures, to
+/// support smart-contract wallets with several owners.
 fn put_signature(
     field: &'static str,
     signature: &[u8],

@@ -1,4 +1,4 @@
-//! The signatures of the creator's and the operators' wallets (docs/protocol/wire.md 1.6).
+//! Creates, verifies and merges the creator's and operators' wallet signatures on a definition (docs/protocol/wire.md 1.6).
 
 use eth::{Address, Root};
 
@@ -6,22 +6,22 @@ use super::{Definition, OperatorEntry};
 use crate::eip712::TypedMessage;
 use crate::{Error, FormatVersion, Network, NodeKey, WalletSignature};
 
-/// A signature that a definition must have: the expected signer, the signed statement, and the signature found.
+/// A wallet signature that a definition requires: the expected signer, the message to sign, and the signature found in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WalletClaim<'a> {
-    /// Which one.
+    /// Which of the definition's signatures this is.
     pub what: WalletSignature,
-    /// The wallet that must sign. `None` if the definition names no wallet, which is an error.
+    /// The wallet that must sign. `None` if the definition does not specify one, which is an error.
     pub wallet: Option<Address>,
-    /// The statement to sign.
+    /// The EIP-712 message to sign.
     pub message: TypedMessage<'a>,
     /// The signature in the file; empty if the wallet has not signed yet.
     pub signature: &'a [u8],
 }
 
 impl WalletClaim<'_> {
-    /// Whether the wallet's own key made the signature. Only the contract of a smart-contract wallet can verify that
-    /// wallet's signatures.
+    /// Returns true if the signature was made with the wallet's own key. Signatures of a smart-contract wallet can only be verified by its
+    /// contract.
     pub fn is_by_key(&self, chain_id: u64) -> bool {
         let is_by = |wallet| self.message.is_signed_by(wallet, chain_id, self.signature);
         self.wallet.is_some_and(is_by)
@@ -29,13 +29,13 @@ impl WalletClaim<'_> {
 }
 
 impl Definition {
-    /// Checks the signatures of all wallets. Versions before v1.3 have none to check.
+    /// Checks all wallet signatures. Versions before v1.3 have none to check.
     ///
-    /// Refuses signatures of smart-contract wallets, which only an execution node can verify.
+    /// Rejects signatures of smart-contract wallets, which only an execution node can verify.
     ///
     /// # Errors
-    /// [`Error::WalletSignature`]: a signature is missing or by another key. [`Error::UnknownNetwork`]: the program
-    /// does not know the chain that the signatures must name.
+    /// [`Error::WalletSignature`]: a signature is missing or by another key. [`Error::UnknownNetwork`]: the network is unknown, so the
+    /// chain ID that the signatures cover is too.
     pub fn check_signatures(&self) -> Result<(), Error> {
         let claims = self.wallet_claims();
         if claims.is_empty() {
@@ -48,10 +48,10 @@ impl Definition {
         }
     }
 
-    /// The signatures that wallets have to make, operators' first.
+    /// Returns the wallet signatures that this definition requires, the operators' first.
     ///
-    /// Either all operators sign or none, as in a cluster made on one machine. The creator's signature may be missing
-    /// only if no operator signs.
+    /// Either all operators sign or none do, as in a cluster created on one machine. The creator's signature may be missing only if no
+    /// operator signs.
     pub fn wallet_claims(&self) -> Vec<WalletClaim<'_>> {
         let operators_sign = self.operators.iter().any(|operator| !operator.is_unsigned());
         let creator_signs =
@@ -88,11 +88,11 @@ impl Definition {
         } = signature;
     }
 
-    /// Makes all signatures that the definition needs from this wallet and returns which they are. Returns none if the
-    /// definition does not name the wallet.
+    /// Adds all signatures that the definition needs from `wallet`, and returns which ones were added. The list is empty if the wallet does
+    /// not appear in the definition.
     ///
-    /// Addresses and the stored hash of the configuration must be final, because the signatures cover them. The
-    /// definition's hash changes, so call [`Definition::with_hashes`] after the last signature.
+    /// The addresses and the stored config hash must be final, because the signatures cover them. Signing changes the definition hash, so
+    /// call [`Definition::with_hashes`] after the last signature.
     pub fn sign(&mut self, network: &Network, wallet: &NodeKey) -> Vec<WalletSignature> {
         let address = wallet.public_key().address();
         let claims = self.wallet_claims();
@@ -103,13 +103,13 @@ impl Definition {
         signed.into_iter().map(|(what, _)| what).collect()
     }
 
-    /// Adds the signatures that another copy of the same definition has and this one lacks; returns which they are.
+    /// Adds any missing signatures from another copy of the same definition, and returns which ones were added.
     ///
-    /// If both copies have a signature, one by the wallet's own key is preferred. The definition's hash changes as with
+    /// If both copies have a signature, one by the wallet's own key is preferred. The definition hash changes, as with
     /// [`Definition::sign`].
     ///
     /// # Errors
-    /// [`Error::OtherDefinition`]: the copy differs in more than signatures; this definition stays as it is.
+    /// [`Error::OtherDefinition`]: the copy differs in more than signatures. This definition is left unchanged.
     pub fn merge(&mut self, copy: &Definition, network: &Network) -> Result<Vec<WalletSignature>, Error> {
         if self.unsigned() != copy.unsigned() {
             return Err(Error::OtherDefinition);

@@ -10,7 +10,7 @@ use crate::FormatVersion::{V1_1, V1_4, V1_5, V1_8, V1_9, V1_10};
 use crate::encoding::ByteEncoding;
 use crate::{AddressText, Error, FormatVersion};
 
-/// The file of any version, with bytes still as text.
+/// The raw JSON form of a definition of any version, with byte fields still encoded as strings.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct DefinitionText {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,7 +54,7 @@ struct CreatorText {
 struct OperatorText {
     address: Option<String>,
     enr: Option<String>,
-    /// A number that is always 0 and that the hashes of v1.0 and v1.1 assume to be 0.
+    /// A legacy field that is always 0, as the v1.0 and v1.1 hashes assume.
     #[serde(skip_serializing_if = "Option::is_none")]
     nonce: Option<u64>,
     config_signature: Option<String>,
@@ -152,7 +152,7 @@ impl From<&Definition> for DefinitionText {
     }
 }
 
-/// Reads a list that may be absent.
+/// Converts each item of an optional list with `read`. An absent list is treated as empty.
 pub(crate) fn read_all<T, U>(
     list: Option<Vec<T>>,
     mut read: impl FnMut(T) -> Result<U, Error>,

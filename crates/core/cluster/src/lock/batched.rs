@@ -1,5 +1,5 @@
-//! Slow checks, made for many validators together. They tell only whether all validators pass; the checks of single
-//! validators then find the fault.
+//! Batched versions of the slow lock checks. A batch only shows whether all of its validators pass; the per-validator checks then locate
+//! the error.
 
 use bls::{Claim, CompressedSharing};
 use eth::SignedValidatorRegistration;
@@ -8,10 +8,10 @@ use super::{Lock, Validator, ValidatorKeys};
 use crate::Workers;
 use crate::workers::map_chunks;
 
-/// Validators whose keys are decoded together.
+/// The number of validators whose keys are decoded in one batch.
 const KEYS_PER_BATCH: usize = 512;
 
-/// Registrations whose signatures are verified together.
+/// The number of builder registrations whose signatures are verified in one batch.
 const REGISTRATIONS_PER_BATCH: usize = 256;
 
 /// Threads and randomness for the batched checks.
@@ -19,8 +19,8 @@ const REGISTRATIONS_PER_BATCH: usize = 256;
 pub struct BatchContext<'a> {
     /// Runs the checks in parallel.
     pub workers: &'a dyn Workers,
-    /// Cryptographic random bytes, drawn after the lock was read. An attacker who can predict them can make a lock
-    /// whose faults cancel each other out. By chance that happens once in 2⁶⁴.
+    /// Cryptographically random bytes, generated after the lock was read. An attacker who can predict them can craft a lock whose errors
+    /// cancel out. The chance of that happening by accident is 1 in 2⁶⁴.
     pub seed: [u8; 32],
 }
 

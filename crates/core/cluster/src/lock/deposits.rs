@@ -1,4 +1,4 @@
-//! The check of a lock's deposits.
+//! Verifies the deposits in a lock.
 
 use eth::{DepositData, Hash32};
 
@@ -7,13 +7,12 @@ use crate::deposit::{is_signed, withdrawal_address};
 use crate::{DepositProblem, Error};
 
 impl Lock {
-    /// Checks that every deposit names its validator and the definition's withdrawal address, and that the validator
-    /// signed it.
+    /// Checks that every deposit is for its validator, uses the definition's withdrawal address, and is signed by the validator.
     ///
-    /// [`Lock::verify`] leaves this out, because a running cluster does not use deposits. Call this before making one.
+    /// [`Lock::verify`] skips this check, because a running cluster does not use deposits. Call this before making one.
     ///
     /// # Errors
-    /// [`Error::Deposit`] names the first validator with a wrong deposit. Do not make that deposit.
+    /// [`Error::Deposit`] identifies the first validator with an invalid deposit. Do not make that deposit.
     pub fn check_deposits(&self) -> Result<(), Error> {
         self.validators.iter().enumerate().try_for_each(|(position, validator)| {
             let made = validator.deposits.iter().filter(|deposit| !is_placeholder(deposit));
@@ -23,8 +22,8 @@ impl Lock {
         })
     }
 
-    /// Whether these credentials send the stake of the validator at `position` to the address that the definition names.
-    /// Their kind may differ from the definition's, because the owner can switch a validator to compounding.
+    /// Returns true if `credentials` withdraw to the definition's address for the validator at `position`. The credential type may differ
+    /// from the definition's, because the owner can switch a validator to compounding.
     pub fn is_withdrawal(&self, position: usize, credentials: &Hash32) -> bool {
         let agreed =
             self.definition.addresses_of(position).and_then(|addresses| addresses.withdrawal.address());
@@ -47,7 +46,7 @@ impl Lock {
     }
 }
 
-/// v1.6 and v1.7 always write one deposit, which is empty if there is none.
+/// Returns true for the empty deposit that v1.6 and v1.7 files contain when a validator has none.
 fn is_placeholder(deposit: &DepositData) -> bool {
     *deposit == DepositData::default()
 }

@@ -18,7 +18,7 @@ impl Lock {
         Ok(self)
     }
 
-    /// Checks that the stored hashes of definition and lock are those of their content.
+    /// Checks that the stored hashes of the definition and the lock match their content.
     ///
     /// # Errors
     /// [`Error::HashMismatch`]: the file was edited or damaged. Other errors: a field does not fit the format.
@@ -27,10 +27,10 @@ impl Lock {
         StoredHash::Lock.check(self.lock_hash, self.compute_hash()?)
     }
 
-    /// The hash of definition and validators.
+    /// Computes the lock hash over the definition and the validators.
     ///
     /// # Errors
-    /// A field does not fit the format, or a validator lacks the builder registration that v1.7 and later require.
+    /// A field does not fit the format, or a validator is missing the builder registration that v1.7 and later require.
     pub fn compute_hash(&self) -> Result<Root, Error> {
         let version = self.definition.version;
         let mut walker = HashWalker::new();
@@ -73,7 +73,7 @@ impl Validator {
         walker.merkleize_list("public_shares", start, count, limit)
     }
 
-    /// v1.6 hashes the deposit's fields directly among the validator's. This was a mistake that became part of the
+    /// Hashes the validator's deposits. v1.6 hashes the deposit's fields inline with the validator's own, a mistake that became part of the
     /// format.
     fn put_deposits(&self, version: FormatVersion, walker: &mut HashWalker) -> Result<(), Error> {
         let first = self.deposits.first().copied().unwrap_or_default();

@@ -14,7 +14,7 @@ use crate::definition::{DefinitionText, read_all};
 use crate::encoding::ByteEncoding;
 use crate::{AddressText, Definition, Error, FormatVersion, GroupKey, ShareKey};
 
-/// The file of any version, with bytes still as text.
+/// The raw JSON form of a lock of any version, with byte fields still encoded as strings.
 #[derive(Serialize, Deserialize)]
 pub(super) struct LockText {
     cluster_definition: DefinitionText,
@@ -52,7 +52,7 @@ struct RegistrationText {
     signature: Option<String>,
 }
 
-/// Unlike the Beacon API, cluster files write these numbers without quotes.
+/// A builder registration message as it appears in a lock. Unlike the Beacon API, cluster files write its numbers without quotes.
 #[derive(Serialize, Deserialize)]
 struct RegistrationMessageText {
     fee_recipient: Option<String>,

@@ -12,25 +12,24 @@ use eth::{
 use super::{BatchContext, Lock, Validator, ValidatorKeys};
 use crate::{Error, FormatVersion, RegistrationProblem};
 
-/// The version of the checks. A stored result of the checks holds only for its version. Raise it when a check refuses
-/// locks that it used to accept.
+/// The version of the lock checks. A cached result is only valid for the version that produced it. Increment this when a check starts to
+/// reject locks that it used to accept.
 pub const CHECKS: u32 = 1;
 
 /// One check of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Check {
-    /// The stored hashes are those of the content.
+    /// The stored hashes match the content.
     Hashes,
     /// The threshold is high enough to prevent two conflicting signatures.
     Threshold,
     /// The wallets signed the definition.
     WalletSignatures,
-    /// Every operator has one share of each validator, no key occurs twice, and the shares make up the validators'
-    /// keys.
+    /// Every operator has one share of each validator, no key occurs twice, and the share keys combine to the validators' group keys.
     Shares,
     /// All shares signed the lock hash.
     SignatureAggregate,
-    /// The validators signed their builder registrations, which name the definition's fee recipients.
+    /// The validators signed their builder registrations, which contain the definition's fee recipients.
     Registrations,
     /// All nodes signed the lock hash.
     NodeSignatures,
@@ -50,12 +49,12 @@ impl Check {
 }
 
 impl Lock {
-    /// Makes every check. Returns the decoded keys, in validators' order.
+    /// Runs every check, and returns the decoded keys in validator order.
     ///
     /// Does not check deposits, because a running cluster does not use them.
     ///
     /// # Errors
-    /// The error of the first check of [`Check::ALL`] that fails. Refuses signatures of smart-contract wallets.
+    /// The error of the first check in [`Check::ALL`] that fails. Signatures of smart-contract wallets are rejected.
     pub fn verify(&self) -> Result<Vec<ValidatorKeys>, Error> {
         self.verify_where(|_| true)
     }
@@ -69,11 +68,10 @@ impl Lock {
         self.verify_where(|check| check != Check::WalletSignatures)
     }
 
-    /// Makes these checks like [`Lock::verify`], but for many validators at a time, which is much faster. Returns the
-    /// decoded keys.
+    /// Runs the given checks like [`Lock::verify`], but on batches of validators, which is much faster. Returns the decoded keys.
     ///
     /// # Errors
-    /// Those of [`Lock::verify`]. An invalid key is an error whichever checks are selected.
+    /// The same as [`Lock::verify`]. An invalid key is an error regardless of which checks are selected.
     pub fn verify_batched(
         &self,
         checks: &[Check],
@@ -82,10 +80,10 @@ impl Lock {
         self.run_checks(|check| checks.contains(&check), Some(context))
     }
 
-    /// Makes one check like [`Lock::check`], but for many validators at a time.
+    /// Runs one check like [`Lock::check`], but on batches of validators.
     ///
     /// # Errors
-    /// The first fault that the check finds in the lock.
+    /// The first problem that the check finds in the lock.
     pub fn check_batched(&self, check: Check, context: &BatchContext<'_>) -> Result<(), Error> {
         match check {
             Check::Registrations => self.check_registrations(Some(context)),
@@ -126,10 +124,10 @@ impl Lock {
         decoded.into_inner().unwrap_or_else(decode).0
     }
 
-    /// Makes one check, independent of the others.
+    /// Runs one check, independently of the others.
     ///
     /// # Errors
-    /// The first fault that the check finds in the lock.
+    /// The first problem that the check finds in the lock.
     pub fn check(&self, check: Check) -> Result<(), Error> {
         match check {
             Check::Hashes => self.check_hashes(),
@@ -160,7 +158,8 @@ impl Lock {
         })
     }
 
-    /// The aggregate is a plain sum, without Lagrange coefficients, and the signed hash has no domain.
+    /// Verifies the aggregate of all key shares' signatures over the lock hash. It is a plain sum without Lagrange coefficients, and the
+    /// hash is signed without a domain.
     fn check_aggregate(&self, keys: &[ValidatorKeys]) -> Result<(), Error> {
         let shares: Vec<_> =
             keys.iter().flat_map(|validator| &validator.shares).map(|share| share.0).collect();
@@ -242,7 +241,8 @@ impl Lock {
 }
 
 impl Validator {
-    /// The keys that may occur only once in a lock. The share of a single operator is the validator's own key.
+    /// Returns this validator's public keys, each of which must be unique in the lock. With a single operator the share key equals the
+    /// group key, so it is returned only once.
     pub(super) fn all_keys(&self) -> impl Iterator<Item = PublicKeyBytes> {
         let group_key = if self.shares.len() == 1 { None } else { Some(self.group_key.0) };
         group_key.into_iter().chain(self.shares.iter().map(|share| share.0))

@@ -1,4 +1,4 @@
-//! When people are told to pay, and what.
+//! Tests when a deposit is advised, and for which amounts.
 
 use std::collections::BTreeMap;
 

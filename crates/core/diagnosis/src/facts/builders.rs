@@ -1,30 +1,31 @@
-//! Whether the cluster has settled which builders it asks from Gloas on.
+//! Tracks whether the cluster's nodes agree on using builders, and on which builders to use after Gloas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use qbft::PeerIndex;
 
-/// What is wrong with the builders.
+/// This node's builder configuration, and how it differs from its peers'.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BuilderStatus {
-    /// Whether this node takes builders' blocks, and neither the cluster nor the node's settings say which builders to ask.
+    /// True if this node accepts builder blocks, but neither the cluster nor the node's settings list any builders to request bids from.
     pub are_unlisted: bool,
-    /// The peers that ask or trust other builders than this node.
+    /// The peers that use or trust different builders than this node.
     pub differing: BTreeSet<PeerIndex>,
-    /// The nodes without `builder-api`, if they keep the others from signing builders' blocks.
+    /// The nodes without `builder-api`, if they prevent the cluster from signing builder blocks.
     pub blocking: BTreeSet<PeerIndex>,
-    /// The names of the builders that this node asks.
+    /// The names of the builders from which this node requests bids.
     pub configured: Vec<String>,
     /// Whether this node's operator has set `builder-api`, to either value.
     pub has_own_setting: bool,
-    /// Whether this node asks only for local blocks.
+    /// True if this node requests only locally built blocks.
     pub is_off: bool,
-    /// Whether each peer that has reported uses builders, by its setting or by following.
+    /// Whether each peer that has reported uses builders, either by its own setting or by following its peers.
     pub peers: BTreeMap<PeerIndex, bool>,
 }
 
 impl BuilderStatus {
-    /// Whether most of the `peers` use builders, and this node does not for lack of a setting. `None` until enough have reported.
+    /// Returns whether most of the `peers` use builders while this node does not because `builder-api` is unset. `None` until enough peers
+    /// have reported.
     pub(crate) fn is_left_out(&self, peers: usize) -> Option<bool> {
         let using = self.peers.values().filter(|is_on| **is_on).count();
         let not_using = self.peers.len() - using;

@@ -1,4 +1,4 @@
-//! Beacon nodes that are stuck at an old block and have no peers. From the next epoch on, they look like one side of a chain split.
+//! Detects beacon nodes that are stuck at an old block with no peers. From the next epoch on, they look like one side of a chain split.
 
 use std::collections::BTreeSet;
 
@@ -7,16 +7,16 @@ use duty::beacon_nodes::{Condition, Overview, Role, Side};
 /// Which of this node's beacon nodes are cut off from the network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Isolation {
-    /// Their positions.
+    /// The positions of the isolated beacon nodes.
     pub positions: BTreeSet<usize>,
-    /// Whether all main beacon nodes are among them.
+    /// True if all main beacon nodes are isolated.
     pub covers_all_main: bool,
-    /// Whether there is a split, and all other beacon nodes of the cluster agree.
+    /// True if there is a split, and all beacon nodes in the cluster other than the isolated ones agree.
     pub explains_split: bool,
 }
 
 impl Isolation {
-    /// `peerless` are the beacon nodes that report zero peers.
+    /// Finds this node's isolated beacon nodes. `peerless` holds the positions of those that report zero peers.
     pub(crate) fn of(overview: &Overview, peerless: &BTreeSet<usize>, me: usize) -> Isolation {
         let own = || overview.local.iter().map(|own| own.report).enumerate();
         let positions: BTreeSet<usize> = own()

@@ -5,14 +5,14 @@ use eth::Version;
 use crate::lido::{self, Payout, WrongFees};
 use crate::validator_status::{Stage, ValidatorSummary};
 
-/// The default is a cluster without Lido validators.
+/// The problems and pending deposits of a cluster's Lido validators. The default value describes a cluster without any.
 #[derive(Clone, Debug, Default)]
 pub struct LidoFacts {
     /// The validators that can still propose, and whose fees would miss Lido's rewards vault.
     pub wrong_fees: Option<WrongFees>,
     /// How many validators that withdraw to a Lido vault are awaiting a deposit.
     pub unfunded: usize,
-    /// How many other validators are.
+    /// How many non-Lido validators are awaiting a deposit.
     pub others_unfunded: usize,
 }
 

@@ -1,25 +1,25 @@
-//! What the chain's accounts show.
+//! Facts from the reward accounts: the results of block proposals, and builders' unpaid promises.
 
 use eth::Slot;
 
 use crate::attempts::Miss;
 
-/// A slot in which one of the validators had to propose.
+/// A block proposal by one of the cluster's validators, as recorded in the reward accounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BookedBlock {
     /// The slot.
     pub slot: Slot,
-    /// `None` if the chain has the block.
+    /// Why the block was missed, or `None` if it is on the chain.
     pub miss: Option<Miss>,
 }
 
-/// A broken promise of a builder that the cluster still trusts.
+/// A payment that a builder promised but failed to make, where the cluster still trusts that builder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokenTrust {
-    /// The slot of its block.
+    /// The slot of the underpaid block.
     pub slot: Slot,
     /// The builder's name.
     pub builder: String,
-    /// The command that ends that trust.
+    /// The command that makes the cluster stop trusting the builder.
     pub command: String,
 }

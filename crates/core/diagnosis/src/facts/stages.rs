@@ -1,4 +1,4 @@
-//! Where the validators stand, in the words of [`Stage`].
+//! Counts the validators in each lifecycle [`Stage`].
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use cluster::words::count;
 
 use crate::validator_status::{NextStage, Stage, ValidatorSummary};
 
-/// How many validators are in each stage, and the next step of the one that takes it first.
+/// The number of validators in each stage, and the earliest upcoming transition out of that stage.
 #[derive(Clone, Debug, Default)]
 pub struct Stages(BTreeMap<Stage, (usize, Option<NextStage>)>);
 

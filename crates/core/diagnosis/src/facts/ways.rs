@@ -1,9 +1,9 @@
-//! What the node's connections to its peers depend on.
+//! Describes the relays, peers and public address on which this node's peer connections depend.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-/// The one through which this node reaches a peer.
+/// The intermediary through which this node reaches a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Way {
     /// The peer at this position.
@@ -12,26 +12,26 @@ pub enum Way {
     Relay(String),
 }
 
-/// The weak points of a node's connections.
+/// The single points of failure in a node's connections to its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ways {
-    /// The peers that the node has reached for a while only through one relay or peer, by their positions.
+    /// The peers, by position, that this node has for some time reached only through a single relay or peer.
     pub sole: BTreeMap<usize, Way>,
-    /// Set while the node has no peer, and its home seems to have a new address.
+    /// Set while the node has no peers and its public IP address seems to have changed.
     pub moved: Option<Move>,
 }
 
-/// A change of the home's public address that no peer knows of.
+/// A change of this node's public IP address that no peer knows about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     /// Where peers last saw the node.
     pub from: Ipv4Addr,
-    /// Where the router or the beacon node says that it is now.
+    /// The node's current address, according to the router or the beacon node.
     pub to: SocketAddrV4,
 }
 
 impl Move {
-    /// What the operator at this position has to do.
+    /// Returns the help text for this node's operator, whose position is `me`.
     pub fn help(self, me: usize) -> String {
         let Move { from, to } = self;
         format!(

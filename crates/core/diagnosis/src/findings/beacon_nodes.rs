@@ -1,4 +1,4 @@
-//! What is wrong with the beacon nodes, or with the chain that they show.
+//! Findings about the beacon nodes and the chain that they report.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +13,16 @@ use crate::risk::Degradation;
 use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 
-/// How much of a beacon node's answer a finding quotes.
+/// The maximum number of characters of a beacon node's response that a finding quotes.
 const MAX_QUOTED_CHARS: usize = 200;
 
 /// The inactivity leak begins when the finalized epoch is more than `MIN_EPOCHS_TO_INACTIVITY_PENALTY` behind the previous one.
 const LEAK_AFTER_EPOCHS: u64 = 5;
 
-/// A working chain does not have so many empty slots in a row.
+/// The chain counts as stalled after this many slots without a block. A working chain never has this many empty slots in a row.
 const STALLED_AFTER_SLOTS: u64 = 16;
 
-/// A split is an alarm even while every duty is done, since the cluster may be on the wrong side of it.
+/// Returns the finding for a chain split. It is an alarm even while every duty succeeds, since the cluster may be on the wrong side.
 pub(super) fn split(facts: &Facts) -> Option<Finding> {
     if !facts.is_split || facts.isolation.explains_split {
         return None;
@@ -30,7 +30,7 @@ pub(super) fn split(facts: &Facts) -> Option<Finding> {
     let consequence = "Attesting on the wrong side of a split can cost a large part of the stake.";
     let with_step =
         |step: Step| Finding::new(Subject::Split, Level::Wrong, "Chain split detected", consequence, step);
-    // A beacon node that has stalled looks like one that refuses an invalid block, and only its log tells them apart.
+    // A stalled beacon node looks like one that rejects an invalid block, and only its log can distinguish them.
     let (lagging, step) = if let Some((name, _)) =
         facts.beacon_nodes.iter().find(|(_, condition)| *condition == Condition::Behind)
     {
@@ -48,7 +48,8 @@ pub(super) fn split(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// If all beacon nodes stall together, none is behind another, and each goes on accepting attestations that no block includes.
+/// Returns the finding for a cluster whose beacon nodes have all stopped receiving blocks. None of them then appears to be behind, and each
+/// keeps accepting attestations that no block includes.
 pub(super) fn stall(facts: &Facts) -> Option<Finding> {
     let looks_healthy = facts.beacon_nodes.iter().any(|(_, condition)| *condition == Condition::Healthy);
     if facts.slots_without_block < STALLED_AFTER_SLOTS || !looks_healthy || facts.active == 0 {
@@ -64,7 +65,8 @@ pub(super) fn stall(facts: &Facts) -> Option<Finding> {
     )))
 }
 
-/// Without events the node only polls for blocks, and that lapse has its own finding.
+/// Returns the finding for blocks that keep arriving after the attestation deadline. Skipped while an event stream is down, because the
+/// node then only polls for blocks, and that degradation has its own finding.
 pub(super) fn late_heads(facts: &Facts) -> Option<Finding> {
     let lacks_events =
         facts.degradations.keys().any(|degradation| matches!(degradation, Degradation::Events(_)));
@@ -123,7 +125,8 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
     )))
 }
 
-/// The doppelganger check also ends when enough peers attest, so this is only a warning while they can.
+/// Returns the finding for a doppelganger check whose liveness requests are rejected. The check also ends when enough peers attest, so this
+/// is only a warning while they can.
 pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     let advice = liveness_rejected(facts)?;
     let (level, consequence) = if nodes.able >= facts.needed {
@@ -141,7 +144,8 @@ pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     Some(finding.because(&advice.cause))
 }
 
-/// The condition of a beacon node that is not healthy explains its lapses.
+/// Returns a finding for each degradation of a healthy beacon node. Unhealthy beacon nodes are skipped, because their condition already
+/// explains their degradations.
 pub(super) fn degradations(facts: &Facts) -> impl Iterator<Item = Finding> {
     let healthy = |position: usize| match facts.beacon_nodes.get(position) {
         Some((name, Condition::Healthy)) => Some(name),
@@ -174,7 +178,8 @@ pub(super) fn degradations(facts: &Facts) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// No node can tell which side is right: a beacon node may lack a new fork, or keep one that was withdrawn.
+/// Returns the finding for conflicting fork schedules. It does not say which side is right: a beacon node may be missing a new fork, or
+/// still have one that was withdrawn.
 pub(super) fn fork_schedule(facts: &Facts) -> Option<Finding> {
     let mut sides: BTreeMap<Epoch, Vec<&str>> = BTreeMap::new();
     for (position, node) in facts.nodes.iter().enumerate() {
@@ -202,7 +207,7 @@ pub(super) fn fork_schedule(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// Both sides in whole sentences.
+/// Describes both sides of a fork schedule disagreement in full sentences.
 pub fn fork_dissent_text(ForkDissent { differing, agreeing }: &ForkDissent) -> String {
     let side = if agreeing.is_empty() {
         "from an earlier response".to_owned()

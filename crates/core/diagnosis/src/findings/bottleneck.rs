@@ -1,4 +1,4 @@
-//! Whether the failure of one node or relay would stop a cluster that has a node to spare.
+//! Detects a single node or relay whose failure would stop a cluster that otherwise has a node to spare.
 
 use crate::facts::{Facts, Way};
 use crate::nodes::Nodes;
@@ -26,7 +26,7 @@ pub(crate) fn finding(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     Some(Finding::new(key, Level::Poor, &title, "A single failure could stop the cluster.", step))
 }
 
-/// Whether the other nodes would be enough without this one, but could not reach each other.
+/// Returns true if the other nodes would form a quorum without this node, but depend on it to reach each other.
 fn carries_quorum(facts: &Facts, able: &[usize]) -> bool {
     let others: Vec<usize> = able.iter().copied().filter(|position| *position != facts.me).collect();
     let keeps_quorum =

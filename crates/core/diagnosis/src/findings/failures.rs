@@ -1,4 +1,4 @@
-//! Failures that the node remembers until the party succeeds or the operator dismisses them.
+//! Findings for failures that the node remembers until the component succeeds or the operator dismisses them.
 
 use cluster::utc_time;
 use duty::{DutyKind, Reason};
@@ -15,7 +15,7 @@ use crate::step::Step;
 use crate::validator_status::Stage;
 use crate::words::{capitalized, seconds};
 
-/// The findings of all remembered failures, the costliest first, including those that a present trouble hides.
+/// Returns the findings for all remembered failures, costliest first, including those that a current problem hides.
 pub fn remembered(facts: &Facts) -> Vec<Finding> {
     if facts.active == 0 && facts.stages.has([Stage::Exited, Stage::Withdrawn]) && !facts.is_in_sync_committee
     {
@@ -33,7 +33,7 @@ pub fn remembered(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// Leaves out the parties that have a present trouble, which the operator has to end first.
+/// Returns the remembered failures to display. Omits components that have a current problem, which the operator must fix first.
 pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let mut findings = remembered(facts);
     findings.retain(|finding| match finding.key {
@@ -55,7 +55,7 @@ pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     findings
 }
 
-/// If the block was lost because an own beacon node did not build it, the operator gets one step and not two.
+/// Merges a missed block with the local beacon node's failure to build it, so that the operator sees one next step instead of two.
 fn join_lost_block_with_its_cause(findings: &mut [Finding]) {
     // The lost block comes first.
     let Some((block, others)) = findings.split_first_mut() else { return };
@@ -92,7 +92,7 @@ fn finding(failure: &Failure, facts: &Facts) -> Option<Finding> {
     Some(finding.remembered_from(failure.slot))
 }
 
-/// The time is what leads to the right place in another program's log.
+/// Formats a failure's slot with its UTC time, which helps to find the event in another program's log.
 fn when(failure: &Failure) -> String {
     format!("slot {} ({})", failure.slot, utc_time(failure.time))
 }
@@ -198,7 +198,8 @@ fn lost_fees(&Failure { slot, position, .. }: &Failure, loss: &FeeLoss, facts: &
         .because(&cause)
 }
 
-/// A block without the builders' bids is no missed duty, and pays what it has promised. So nothing else shows this loss.
+/// Returns the finding for a block that was built without builder bids. Nothing else reveals this loss, because the duty succeeded and the
+/// block paid what it promised.
 fn lost_bids(lost: &LostBids) -> Finding {
     let (cause, step) = match lost {
         LostBids::Unsigned(names) => (

@@ -1,4 +1,4 @@
-//! What will cost a cluster money from the Gloas fork on, although it works before.
+//! Findings about setups that work today, but will lose money after the Gloas fork.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 use crate::words::Advice;
 
-/// One finding for each cause, from the day on which the fork is announced or scheduled.
+/// Returns one finding per cause, from the day that the Gloas fork is announced or scheduled.
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     if let Some(announced) = facts.gloas_announced {
         let title = format!("The beacon node has not scheduled the Gloas fork ({})", utc_time(announced));
@@ -46,7 +46,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// The worst of what this node's tests and its peers' reports show.
+/// Returns the cluster's readiness for Gloas: the worst result among this node's tests and its peers' reports.
 pub(crate) fn fork_readiness(facts: &Facts) -> ForkReadiness {
     if facts.gloas_announced.is_some() {
         return ForkReadiness::NotReady;
@@ -70,7 +70,7 @@ pub(crate) fn fork_readiness(facts: &Facts) -> ForkReadiness {
     worst
 }
 
-/// What the operators have to settle together.
+/// Returns the Gloas problems that the operators must resolve together.
 fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     let mut causes = Vec::new();
     if let Some(operators) = facts.operators(|node| node.lacks_gloas && node.is_connected) {
@@ -99,12 +99,12 @@ fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     causes
 }
 
-/// Says which gaps the connected peers report.
+/// Returns advice for the Gloas readiness gaps that connected peers report.
 fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
     let own = GapKinds::of(&facts.gloas_gaps);
     let mut causes = Vec::new();
     for (component, grade) in GapKinds::all() {
-        // All nodes ask the same builders, and this node's own finding has the details.
+        // All nodes use the same builders, and this node's own finding has the details.
         if component == Component::Builder && own.has(component, grade) {
             continue;
         }
@@ -123,7 +123,8 @@ fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
     causes
 }
 
-/// Names each kind of gap in the cluster. A gap of this node has a second name, because it is news even if a peer had the same before.
+/// Returns a name for each kind of Gloas readiness gap in the cluster. A local gap also gets a second name, so that it counts as new even
+/// if a peer already had the same gap.
 pub fn gap_names(facts: &Facts) -> BTreeSet<String> {
     let own = GapKinds::of(&facts.gloas_gaps);
     let mut names = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! Rewards and fees that are being lost.
+//! Findings about rewards and fees that are being lost.
 
 use cluster::words::count;
 use duty::DutyKind;
@@ -20,7 +20,7 @@ pub(super) fn missed_duties(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     if nodes.able < facts.needed || facts.wait.is_some() {
         return findings;
     }
-    // A node that is in trouble itself does not see what its peers do without it.
+    // A node that has a problem itself cannot see what its peers do without it.
     let is_able = nodes.all[facts.me].state == NodeState::Able;
     if is_able {
         findings.extend(losses::losses(facts, Slot(0)).map(|loss| of_loss(&loss)));
@@ -30,7 +30,7 @@ pub(super) fn missed_duties(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     findings
 }
 
-/// The finding of a kind of duty that is being lost.
+/// Returns the finding for a kind of duty that keeps being missed.
 pub fn of_loss(Loss { rule, advice }: &Loss) -> Finding {
     let title = format!("{} are being missed", rule.what);
     let consequence = format!("{title}, {}.", rule.cost);
@@ -38,8 +38,10 @@ pub fn of_loss(Loss { rule, advice }: &Loss) -> Finding {
         .because(&advice.cause)
 }
 
-/// One stray loss is no finding. But the node cannot call the validators earning before it has seen a success.
-/// Some beacon nodes tell no rewards. Without them, the duties of the last epochs stand in, if they are many.
+/// Returns a finding if attestations were recently missed and none has succeeded, since the validators are then not known to be earning. An
+/// occasional miss is ignored.
+///
+/// Some beacon nodes do not report rewards. A low success rate in recent epochs then also counts, if there were enough duties.
 fn recent_misses(facts: &Facts) -> Option<Finding> {
     const MANY: usize = 100;
     const HEALTHY_PERCENT: usize = 98;
@@ -58,7 +60,8 @@ fn recent_misses(facts: &Facts) -> Option<Finding> {
     Some(finding.because(&losses::advice(latest, DutyKind::Attester).cause))
 }
 
-/// Only the accounts show attestations that are late or name a wrong head, and losses that lie far apart.
+/// Returns the finding for consistently low attestation rewards. Only the reward accounts reveal late attestations, wrong heads, and misses
+/// that are far apart.
 pub(super) fn poor_rewards(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     // The accounts lag by some epochs. Until they catch up, they show a stop that has ended as if it went on.
     let has_just_started = facts.nodes[facts.me].age != Age::Settled;
@@ -100,7 +103,8 @@ pub(super) fn broken_promise(builder: &str, slot: Slot) -> String {
     format!("Builder {builder} did not pay what it promised for slot {slot}")
 }
 
-/// The cluster goes on proposing its beacon nodes' own blocks, so no missed duty shows this loss.
+/// Returns the finding for a cluster that cannot use builders because some nodes have them disabled. No missed duty reveals this loss,
+/// since the cluster keeps proposing locally built blocks.
 pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     let operators = facts.operators(|node| node.blocks_builders)?;
     let title = "The cluster is not using builders, because the nodes' settings differ";
@@ -112,7 +116,8 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// Peers that only follow do not switch builders on at this node, so a newcomer can stay without them.
+/// Returns the finding for a node that does not use builders although most peers do. Peers that merely follow others do not enable builders
+/// on this node, so a joining operator could otherwise stay without them.
 pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     let own = &facts.nodes[facts.me];
     // The next peer to connect may switch them on, and `builders_off` has the same fix.

@@ -1,4 +1,4 @@
-//! What stops this node, now or soon.
+//! Findings about problems that stop this node from signing, now or soon.
 
 use cluster::words::count;
 
@@ -22,7 +22,7 @@ pub(super) fn brake(facts: &Facts) -> Option<Finding> {
     Some(Finding::new(Subject::Brake, Level::Wrong, title, consequence, advice.step).because(&advice.cause))
 }
 
-/// A slashing that the operator has acknowledged is only a fact among the stages.
+/// Returns the finding for slashed validators. Once the operator acknowledges a slashing, it appears only in the validator stages.
 pub(super) fn slashed(facts: &Facts) -> Option<Finding> {
     if facts.slashed <= facts.acknowledged {
         return None;
@@ -34,7 +34,7 @@ pub(super) fn slashed(facts: &Facts) -> Option<Finding> {
     Some(Finding { is_symptom: facts.readiness == Readiness::Brake, ..finding })
 }
 
-/// Once the key shares have ended, the node's readiness says the same.
+/// Returns the finding that this node's key shares are about to expire. Once they have expired, the node's readiness reports that.
 pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
     let message = facts.shares_message()?;
     let level = match message.urgency {
@@ -52,7 +52,7 @@ pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
     ))
 }
 
-/// If more peers differ than may fail, the outdated lock may well be this node's.
+/// Returns a finding if more than f peers have a different lock, since this node's lock may then be the outdated one.
 pub(super) fn outdated_lock(facts: &Facts) -> Option<Finding> {
     let others = facts.nodes.iter().filter(|node| node.has_other_lock).count();
     if others <= qbft::faults(facts.nodes.len()) {

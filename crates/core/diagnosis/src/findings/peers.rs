@@ -1,4 +1,4 @@
-//! Peers that fail, and a cluster that lacks too many nodes.
+//! Findings about failing peers, and about a cluster that has too few working nodes to sign.
 
 use super::beacon_nodes::{liveness, two_client_rule, unhealthy};
 use super::own_node::not_ready;
@@ -40,12 +40,12 @@ pub(super) fn standstill(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     };
     let causes: Vec<String> =
         own.into_iter().chain(failed(facts, nodes)).map(|finding| finding.cause).collect();
-    // The failed nodes have findings and alerts of their own, so the remedy does not repeat them.
+    // The failed nodes have their own findings and alerts, so the help text does not repeat them.
     let finding = Finding::new(Subject::Standstill, Level::Wrong, title, consequence, step);
     Some(Finding { cause: sentence(&causes.join(" ")), ..finding })
 }
 
-/// The part of a standstill that this operator can mend without a call.
+/// Returns the local cause of a cluster halt, if any, which this operator can fix without contacting the others.
 fn own_failure(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     match nodes.all[facts.me].state {
         NodeState::Unable | NodeState::BeaconNodeFailing => {

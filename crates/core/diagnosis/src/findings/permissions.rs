@@ -1,8 +1,8 @@
-//! Secrets that other users of the machine can read.
+//! The finding for secrets that other users of the machine can read.
 
 use crate::status::{Finding, Level, Subject};
 
-/// How many paths the command names. The finding returns with the next ones.
+/// The maximum number of paths in the suggested command. Once those are fixed, the finding lists the next ones.
 const SHOWN: usize = 10;
 
 /// The finding for these exposed files and directories, if there are any.

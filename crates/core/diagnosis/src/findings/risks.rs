@@ -1,4 +1,4 @@
-//! What costs nothing yet.
+//! Findings about risks, which have not caused a loss yet.
 
 use cluster::words::count;
 
@@ -7,7 +7,7 @@ use crate::risk::{LITTLE_SPACE, Risk, StoredFile, TOO_LITTLE_SPACE};
 use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 
-/// Whether something else signs with the validators' keys, or with a node's key shares.
+/// Returns true for slashing risks: something else is signing with the validators' keys, or with a node's key shares.
 fn is_of_slashing(risk: Risk) -> bool {
     matches!(risk, Risk::OtherClient | Risk::ForeignBlock | Risk::SecondNode | Risk::PeerRunsTwice(_))
 }

@@ -1,4 +1,4 @@
-//! What waits for the operator although nothing is wrong: approvals, a backup, a deposit.
+//! Tasks for the operator that are not faults, such as approvals, a backup or a deposit.
 
 use cluster::utc_time;
 use cluster::words::count;
@@ -9,7 +9,7 @@ use crate::step::Step;
 use crate::validator_status::Stage;
 use crate::words::{Advice, listed};
 
-/// A backup comes before a deposit, since only the backup makes the deposit safe.
+/// Returns the operator's pending tasks. A backup is listed before a deposit, since only the backup makes the deposit safe.
 pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
     let waiting = facts.changes.iter().filter(|change| change.waits_for_me);
     let mut tasks: Vec<Finding> = waiting.map(|change| approval(change, facts)).collect();
@@ -104,10 +104,11 @@ pub fn backup_advice(need: BackupNeed) -> Advice {
     }
 }
 
-/// A second suggestion of a kind would block the first one's approvals. So a step that asks for one leads to the open suggestion instead.
+/// If the finding advises making a suggestion and one of that kind is already open, points to the open one instead. A second suggestion of
+/// the same kind would block the first one's approvals.
 pub(super) fn defer_to_open_suggestion(finding: &mut Finding, facts: &Facts) {
     for change in facts.changes.iter().filter(|change| !change.is_closed) {
-        // A node whose key shares have ended hears no more of its suggestions.
+        // A node whose key shares have expired gets no more updates on its suggestions.
         let is_own_stop = matches!(finding.key, Subject::NotReady | Subject::SharesEnd | Subject::Standstill);
         if matches!(finding.action, Step::Suggest(kind, _) if kind == change.kind) && !is_own_stop {
             finding.replace_step(next_step(change, facts));
@@ -130,7 +131,8 @@ fn next_step(change: &Change, facts: &Facts) -> String {
     }
 }
 
-/// A list of builders is needed when Gloas begins, even if its suggestion lasts longer.
+/// Returns the deadline for acting on a suggestion, in Unix seconds. A builder list is needed when Gloas starts, even if its suggestion
+/// expires later.
 fn deadline_s(change: &Change, facts: &Facts) -> u64 {
     match facts.gloas_begins {
         Some(begins) if change.kind == ChangeKind::Builders && facts.now < begins => {

@@ -1,4 +1,4 @@
-//! Each gap in words, with its next step.
+//! Describes each Gloas readiness gap, and the operator's next step for it.
 
 use super::gaps::{ExecutionProblem, Gap, TestResponse};
 use crate::step::Step;

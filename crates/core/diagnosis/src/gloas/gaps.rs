@@ -1,20 +1,21 @@
-//! A *gap* is a condition for earning under Gloas that a party is not known to meet (docs/operate/gloas.md).
+//! Defines Gloas readiness gaps. A *gap* is a requirement for earning under Gloas that a component is not known to meet
+//! (docs/operate/gloas.md).
 
 use eth::{Address, Epoch, PublicKeyBytes};
 use serde::{Deserialize, Serialize};
 
-/// A program on which a node's blocks depend. The numbers are positions of bits in the peer information, so they never change.
+/// A program that a node's block proposals depend on. The discriminants are bit positions in the peer info, so they must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
-    /// A beacon node, also a fallback or a spare.
+    /// A beacon node, including a fallback or a spare.
     BeaconNode = 0,
     /// An external validator client.
     ValidatorClient = 1,
     /// A remote signer.
     RemoteSigner = 2,
-    /// A builder or a relay that the node asks for bids.
+    /// A builder or relay from which the node requests bids.
     Builder = 3,
-    /// The execution client through which the node checks promises.
+    /// The execution client with which the node verifies builders' promised payments.
     ExecutionClient = 4,
 }
 
@@ -27,7 +28,7 @@ impl Component {
         Component::ExecutionClient,
     ];
 
-    /// Its name within a sentence.
+    /// Returns the component's name for use within a sentence.
     pub fn name(self) -> &'static str {
         match self {
             Component::BeaconNode => "beacon node",
@@ -39,28 +40,29 @@ impl Component {
     }
 }
 
-/// What the evidence says of a condition. The number is added to the position of the party's bit.
+/// Whether a Gloas requirement is known to be unmet, or could not be tested. The discriminant is an offset added to the component's bit
+/// position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
-    /// The party does not meet the condition.
+    /// The component does not meet the requirement.
     Unmet = 0,
-    /// The party hangs or answers nonsense, so there is no evidence.
+    /// The component hangs or returns an unusable response, so there is no evidence either way.
     Unknown = 16,
 }
 
-/// A condition that is unmet or unknown. It reaches alerts, so it never holds a party's own words.
+/// A Gloas requirement that is unmet or could not be tested. Gaps appear in alerts, so they never contain text from a component's response.
 ///
-/// Gaps that real duties have shown are stored, so the variants keep their names.
+/// Gaps revealed by real duties are stored on disk, so the variant names must not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Gap {
-    /// The validator client has the first fee recipient in place of the second.
+    /// The validator client uses the first fee recipient instead of the second.
     ClientFeeRecipient(Address, Address),
-    /// The validator client has the first gas limit in place of the second.
+    /// The validator client uses the first gas limit instead of the second.
     ClientGasLimit(u64, u64),
-    /// The validator client has signed no preferences for its latest proposal.
+    /// The validator client did not sign proposer preferences for its latest proposal.
     ClientSignsNoPreferences,
-    /// The validator client has signed no requests to these builders.
+    /// The validator client did not sign bid requests for these builders.
     ClientSignsNoRequests(Vec<String>),
     /// The validator client's preparations or registrations cannot be read.
     ClientUnreadable,
@@ -68,62 +70,62 @@ pub enum Gap {
     ClientSilent,
     /// This remote signer refuses these kinds of messages.
     SignerRefuses(String, Vec<String>),
-    /// This remote signer, or a proxy before it, refuses a request of a payload's size.
+    /// This remote signer, or a proxy in front of it, rejects requests as large as a payload.
     SignerLimitsSize(String),
     /// This remote signer cannot be tested.
     SignerUntested(String, TestResponse),
     /// This beacon node has not scheduled Gloas for this epoch.
     BeaconNodeLacksFork(String, Epoch),
-    /// This beacon node lacks these routes.
+    /// This beacon node does not serve these API routes.
     BeaconNodeLacksRoutes(String, Vec<String>),
     /// This beacon node refuses an empty list of proposer preferences.
     BeaconNodeRefusesTest(String),
     /// This beacon node cannot be tested.
     BeaconNodeUntested(String, TestResponse),
-    /// This builder has no real address, although the chain is this public network.
+    /// The named builder has only a placeholder URL, although the chain is the named public network.
     BuilderWithoutAddress(String, String),
-    /// This builder does not tell its status.
+    /// This builder does not respond to status requests.
     BuilderSilent(String),
-    /// These builders have won none of so many blocks.
+    /// These builders won none of the given number of recent blocks.
     BuildersNeverWin(Vec<String>, usize),
-    /// This key of this builder is no active builder on the chain.
+    /// This builder's listed key does not belong to an active builder on the chain.
     BuilderKeyInactive(String, PublicKeyBytes),
-    /// No beacon node lists the chain's builders, so the keys of this one are untested.
+    /// No beacon node serves the chain's builder list, so this builder's keys are untested.
     BuilderKeysNotServed(String),
-    /// The beacon nodes' lists are unusable, so the keys of this builder are untested.
+    /// The beacon nodes' builder lists are unusable, so this builder's keys are untested.
     BuilderKeysUnusable(String),
-    /// The cluster trusts promises, and this node has no execution client to check them.
+    /// The cluster trusts builders' promised payments, but this node has no execution client to verify them.
     NoExecutionClient,
-    /// This execution client cannot check promises.
+    /// This execution client cannot verify builders' promised payments.
     ExecutionClient(String, ExecutionProblem),
 }
 
-/// An answer that proves nothing.
+/// An inconclusive response to a Gloas readiness test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TestResponse {
-    /// None has come.
+    /// No response arrived.
     Nothing,
-    /// It has this HTTP status.
+    /// The response had this HTTP status.
     Status(u16),
-    /// It cannot be read.
+    /// The response could not be parsed.
     Unusable,
 }
 
-/// Why an execution client cannot check promises.
+/// Why an execution client cannot verify builders' promised payments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExecutionProblem {
-    /// It refuses to tell a balance.
+    /// The execution client rejects balance queries.
     Refuses,
-    /// It is not on the network with this name.
+    /// The execution client is not on the named network.
     NotOn(String),
-    /// It gives no usable answer.
+    /// The execution client gives no usable response.
     Untested,
 }
 
 impl Gap {
-    /// Who has to meet the condition.
+    /// Returns the component that must meet the requirement.
     pub fn component(&self) -> Component {
         match self {
             Gap::ClientFeeRecipient(..)
@@ -149,12 +151,12 @@ impl Gap {
         }
     }
 
-    /// Whether a party that is ready may have this gap for good. The operator could not end an alert about it.
+    /// Returns true if even a ready component may show this gap permanently. The operator could never clear an alert about such a gap.
     pub fn is_inconclusive(&self) -> bool {
         matches!(self, Gap::BeaconNodeRefusesTest(_))
     }
 
-    /// Whether it says all that the other gap does.
+    /// Returns true if this gap already reports everything that `other` does.
     pub(crate) fn covers(&self, other: &Gap) -> bool {
         match (self, other) {
             (Gap::SignerRefuses(name, kinds), Gap::SignerRefuses(other_name, others)) => {
@@ -164,7 +166,7 @@ impl Gap {
         }
     }
 
-    /// What the evidence says.
+    /// Returns whether the requirement is known to be unmet, or just untested.
     pub fn grade(&self) -> Grade {
         match self {
             Gap::ClientUnreadable
@@ -181,7 +183,7 @@ impl Gap {
     }
 }
 
-/// The parties and grades of a node's gaps, as bits. Peers learn only this, and no address or text.
+/// A bit set of the components and grades of a node's Gloas readiness gaps. Peers learn only this, never an address or any text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GapKinds(pub u32);
 

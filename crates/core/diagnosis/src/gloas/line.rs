@@ -1,25 +1,25 @@
-//! The one line that `status`, `check` and the dashboard always have about the fork.
+//! The one-line Gloas summary that `status`, `check` and the dashboard always show.
 
 use serde::{Deserialize, Serialize};
 
 use super::Grade;
 use crate::words::utc_minute;
 
-/// How a node stands for Gloas, the best first.
+/// A node's readiness for the Gloas fork, ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ForkReadiness {
     /// Every test has passed.
     Ready,
-    /// No test has failed, but some have shown nothing.
+    /// No test has failed, but some have no conclusive result.
     #[default]
     Untested,
-    /// A condition is unmet.
+    /// A requirement is unmet.
     NotReady,
 }
 
 impl ForkReadiness {
-    /// The words for screens. No test before the fork can prove readiness, so they only say that the checks have passed.
+    /// Returns the text to display. No test before the fork can prove readiness, so the text only says that the checks have passed.
     pub fn text(self) -> &'static str {
         match self {
             ForkReadiness::Ready => "readiness checks passed",
@@ -38,8 +38,8 @@ impl From<Grade> for ForkReadiness {
     }
 }
 
-/// The fork's date and the readiness for it. `begins` is the beacon nodes' date, and `missed` is an announced one that they lack. All
-/// times are Unix seconds.
+/// Formats the fork's date and the readiness for it. `begins` is the date that the beacon nodes have scheduled, and `missed` is an
+/// announced date that they have not. All times are Unix seconds.
 pub fn fork_line(begins: Option<u64>, missed: Option<u64>, now: u64, readiness: ForkReadiness) -> String {
     let date = match (missed, begins) {
         (Some(announced), _) => format!("announced for {}", utc_minute(announced)),

@@ -1,4 +1,4 @@
-//! Decides whether the node is ready, and whether it tells its peers that they can count on it.
+//! Decides whether the node is ready, and whether it reports to its peers that it can perform its duties.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,10 @@ use super::{BeaconNode, Observations};
 use crate::readiness::Readiness;
 use crate::validator_status::Stage;
 
-/// How long a quorum of peers may be missing, in slots. A peer that restarts must cause no alert.
+/// How many slots the node may be without a quorum of peers before it stops being ready. A peer's restart must not trigger an alert.
 const PEERLESS_SLOTS: i64 = 6;
 
-/// A beacon node that lacks more slots than this is far behind.
+/// A beacon node that is more than this many slots behind counts as far behind.
 const FAR_BEHIND_SLOTS: u64 = 320;
 
 impl Observations {
@@ -22,13 +22,13 @@ impl Observations {
         self.assess_readiness(self.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
     }
 
-    /// Whether the node could do the duties of all `validators` of its lock if they were deposited now.
+    /// Returns whether the node could perform the duties of all `validators` in its lock if they were deposited now.
     ///
-    /// That differs from being ready in two ways. A missing key share or signer counts before any duty is missed. And the wait after a
-    /// start does not count once the time is confirmed: it then ends by itself, before the chain can activate a validator.
+    /// This differs from readiness in two ways. A missing key share or signer counts even before any duty is missed. And the startup wait
+    /// is ignored once the time is confirmed, because it then ends by itself before the chain can activate a validator.
     ///
-    /// `None` if nothing is known to be wrong, but a validator client signs. Until a validator is active, the node cannot see
-    /// whether that client runs and has all key shares.
+    /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. Until a validator is active, the
+    /// node cannot see whether that client is running and has all key shares.
     pub fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
         let may_wait_for_ever = self.start_check.is_some_and(|check| !check.is_time_confirmed);
         if !self.assess_readiness(may_wait_for_ever, now, spec).is_ready() || self.lacks_signer() {
@@ -45,7 +45,7 @@ impl Observations {
             || (self.lacks_own_share(validators) && !is_loading && !may_client_sign && !self.has_signed)
     }
 
-    /// Whether a node that is ready still has to wait, or to show that it can sign. All these waits follow a start.
+    /// Returns true if a ready node still has a startup wait to finish, or has yet to prove that it can sign.
     pub(crate) fn is_unproven(&self, validators: usize, now: Time, spec: &Spec) -> bool {
         let slot = spec.slot_at_ns(now.0);
         let epoch = spec.epoch_of(slot);
@@ -65,7 +65,7 @@ impl Observations {
         awaits_signature || is_limited
     }
 
-    /// Whether the node's own signers lack the key share of a validator that has duties, or may have.
+    /// Returns true if the node's own signers are missing the key share of a validator that has, or may have, duties.
     fn lacks_own_share(&self, validators: usize) -> bool {
         let Some(signers) = &self.signers else { return true };
         let mut with_duties =
@@ -74,13 +74,13 @@ impl Observations {
             && (signers.validator_count() == 0 || with_duties.any(|it| !signers.has_share_of(&it.key)))
     }
 
-    /// Whether some validator's key share is only at signers that do not answer.
+    /// Returns true if some validator's key share is held only by signers that are not responding.
     pub(crate) fn lacks_signer(&self) -> bool {
         !self.silent_signers.is_empty()
             && self.signers.as_ref().is_some_and(|own| own.depends_on(&self.silent_signers))
     }
 
-    /// The validators for which nothing signs, by the name of the signer that should sign.
+    /// Returns the validators that no signer is signing for, grouped by the name of the responsible signer.
     pub fn unsigned(&self, now: Time, spec: &Spec) -> BTreeMap<String, Vec<GroupKey>> {
         let mut by_signer: BTreeMap<String, Vec<GroupKey>> = BTreeMap::new();
         for key in self.unsigned_keys(spec.epoch_of(spec.slot_at_ns(now.0))) {
@@ -93,10 +93,11 @@ impl Observations {
         by_signer
     }
 
-    /// The validators for which nothing signs.
+    /// Returns the validators that no signer is signing for.
     ///
-    /// A validator client does not tell which key shares it has, so its validators count only after two epochs without a signature. If no
-    /// client can connect, a validator with duties counts as soon as all of the node's own signers have reported that they lack its share.
+    /// A validator client does not report which key shares it has, so its validators count only after two epochs without a signature. If no
+    /// client can connect, a validator with duties counts as soon as all of the node's own signers have reported that they do not have its
+    /// share.
     fn unsigned_keys(&self, epoch: Epoch) -> BTreeSet<GroupKey> {
         let mut keys = BTreeSet::from_iter(self.signing.unsigned(epoch));
         let are_all_shares_known = !self.has_validator_api && self.starting_signers == 0;
@@ -111,7 +112,7 @@ impl Observations {
         keys
     }
 
-    /// Whether the keystores stay locked, and no remote signer stands in.
+    /// Returns true if the keystores cannot be decrypted, and no remote signer has key shares either.
     pub(crate) fn is_locked_out(&self) -> bool {
         self.are_keystores_locked
             && self.signers.as_ref().is_none_or(|signers| signers.validator_count() == 0)
@@ -129,7 +130,7 @@ impl Observations {
         }
     }
 
-    /// A cause comes before what follows from it. Expired key shares make every other problem irrelevant.
+    /// Returns the node's readiness. Causes are checked before their symptoms, and expired key shares override every other problem.
     fn assess_readiness(&self, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
         let slot_ns = spec.slot_duration_ns();
         let epoch_ns = slot_ns.saturating_mul(spec.slots_per_epoch as i64);

@@ -1,4 +1,4 @@
-//! From observations to the judgement who can sign, for this node and for a peer. An epoch has eight slots.
+//! Tests the path from observations to the assessment of who can sign, for this node and for a peer. An epoch has eight slots.
 
 use duty::beacon_nodes::{Checkpoints, Condition};
 use duty::{Duty, DutyKind, PartialSet};

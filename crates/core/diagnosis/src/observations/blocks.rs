@@ -1,4 +1,4 @@
-//! What beacon nodes and builders do for the cluster's blocks.
+//! Records how beacon nodes and builders perform on the cluster's block proposals.
 
 use duty::beacon_nodes::Condition;
 use duty::{BeaconNodeId, Content, Duty, DutyKind, Engine, Time};
@@ -10,7 +10,8 @@ use crate::beacon_nodes::next_step;
 use crate::history::Build;
 
 impl Observations {
-    /// Takes the engine's request for a duty's value. A request for a block names its beacon node unless there is only one.
+    /// Records that the engine requested a duty's value. Only block requests matter here. `source` is the beacon node, and is `None` if
+    /// there is only one.
     pub fn note_fetch(&mut self, duty: Duty, source: Option<BeaconNodeId>, now: Time, spec: &Spec) {
         if duty.kind != DutyKind::Proposer {
             return;
@@ -49,7 +50,8 @@ impl Observations {
         });
     }
 
-    /// Notes whether a beacon node has accepted a block or a payload. One that is not healthy has a finding of its own.
+    /// Records whether a beacon node accepted a block or a payload. Failures of an unhealthy beacon node are ignored, since it has its own
+    /// finding.
     pub fn note_publication(&mut self, duty: Duty, position: usize, fault: Option<Fault>) {
         let Some(name) = self.beacon_endpoints.get(position) else { return };
         let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));
@@ -65,7 +67,8 @@ impl Observations {
         }
     }
 
-    /// Notes how a request for a block has ended. If one of the node's beacon nodes has asked all builders, the slot has lost no bid.
+    /// Records whether a block request lost builder bids. If any of this node's beacon nodes queried all builders, the slot counts as
+    /// having lost none.
     pub fn note_bids(&mut self, slot: Slot, lost: Option<LostBids>) {
         let component = Component::Builders(self.builders.configured.clone());
         let latest = self.attempts.latest(&component, &Work::Bids);
@@ -74,7 +77,8 @@ impl Observations {
         }
     }
 
-    /// Notes what a block has paid. A block that pays speaks only for its own builder and for the node that has chosen it.
+    /// Records whether a block paid its fees. A block that pays in full clears earlier failures only for its own builder and for the node
+    /// that chose it.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
         let builder =
             builder.filter(|name| self.builders.configured.contains(name)).cloned().map(Component::Builder);

@@ -1,4 +1,4 @@
-//! Learns from the engine's inputs and outputs. The node and the simulator pass them here alike.
+//! Updates the observations from the engine's inputs and outputs. The node and the simulator both use this code.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use slashing::Rejection;
 use super::Observations;
 use crate::risk::Risk;
 
-/// For how many epochs a risk counts after its last sign. A validator attests once in each epoch, anywhere in it.
+/// How many epochs a risk stays active after it was last observed. A validator attests once per epoch, in any of its slots.
 const SIGN_EPOCHS: i64 = 2;
 
 impl Observations {
-    /// Takes an input before the engine gets it.
+    /// Records an engine input. Call this before passing the input to the engine.
     pub fn note_input(&mut self, input: &Input, engine: &Engine, now: Time, spec: &Spec) {
         self.history.happened(input, now, spec);
         match input {
@@ -44,7 +44,7 @@ impl Observations {
         }
     }
 
-    /// Takes the partial signatures that this node sends.
+    /// Records the partial signatures that this node sends.
     pub fn note_own_partials(&mut self, set: &PartialSet, spec: &Spec) {
         // A restarted node also resends stored signatures, which say nothing about its signers.
         self.has_signed = self.has_submitted;
@@ -54,7 +54,7 @@ impl Observations {
         }
     }
 
-    /// Takes what the engine has noticed.
+    /// Records an event that the engine emitted.
     pub fn note_event(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
         self.history.noticed(event, me, now, spec);
         let epoch_ns = spec.slot_duration_ns().saturating_mul(spec.slots_per_epoch as i64);

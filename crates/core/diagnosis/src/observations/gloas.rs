@@ -1,34 +1,35 @@
-//! The latest result of each test of the readiness for Gloas.
+//! Stores the latest result of each Gloas readiness test.
 
 use std::collections::BTreeMap;
 
 use crate::gloas::{Gap, Grade};
 
-/// One of the node's tests. Signers and beacon nodes go by their positions. The test whose gaps cost most comes first.
+/// One of the node's Gloas readiness tests, ordered by how costly its gaps are, costliest first. Signers and beacon nodes are identified by
+/// position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GloasTest {
-    /// Whether a remote signer knows all messages.
+    /// Whether a remote signer supports all Gloas message types.
     RemoteSigner(usize),
     /// Whether the validator client has the cluster's settings, and signs what a proposal needs.
     ValidatorClient,
-    /// Whether a beacon node has the fork and its routes.
+    /// Whether a beacon node has scheduled the fork and serves its API routes.
     BeaconNode(usize),
-    /// Whether the listed keys are builders on the chain.
+    /// Whether the listed keys belong to builders on the chain.
     BuilderKeys,
-    /// Whether the builders answer.
+    /// Whether the builders respond.
     BuildersRespond,
     /// Whether the listed builders win blocks.
     BuilderWins,
-    /// Whether promises can be checked.
+    /// Whether the execution client can verify builders' promised payments.
     ExecutionClient,
 }
 
-/// The gaps that each test has found last. `None` stands for a test that has no result yet.
+/// The gaps that each Gloas readiness test found in its latest run. `None` means that the test has no result yet.
 #[derive(Debug, Default)]
 pub struct GloasResults(BTreeMap<GloasTest, Option<Vec<Gap>>>);
 
 impl GloasResults {
-    /// Notes that a test has no result yet.
+    /// Marks a test as pending, with no result yet.
     pub fn expect(&mut self, test: GloasTest) {
         self.0.insert(test, None);
     }
@@ -43,12 +44,13 @@ impl GloasResults {
         self.0.values().any(Option::is_none)
     }
 
-    /// Replaces a test's result, and returns the former one.
+    /// Replaces a test's result, and returns the previous one.
     pub fn replace(&mut self, test: GloasTest, gaps: &[Gap]) -> Vec<Gap> {
         self.0.insert(test, Some(gaps.to_vec())).flatten().unwrap_or_default()
     }
 
-    /// The gaps on which the operator can act. A beacon node that `is_failing` has a trouble of its own, which also explains why it cannot be tested.
+    /// Returns the gaps that the operator can act on. Inconclusive tests of a beacon node that `is_failing` are omitted, because its own
+    /// finding explains why it cannot be tested.
     pub(super) fn gaps(&self, is_failing: impl Fn(usize) -> bool) -> Vec<Gap> {
         let mut shown = Vec::new();
         for (test, gaps) in &self.0 {

@@ -1,12 +1,13 @@
-//! Whether the chain's blocks reach this node before it has to attest. Each slot gives a sample, also with one validator.
+//! Tracks whether new blocks reach this node before it has to attest. Every slot provides a sample, even with only one validator.
 
 use duty::Time;
 use eth::{Slot, Spec};
 
-/// The finding begins when so many of the latest 32 blocks were late, and ends at half as many. A few are late for the whole network.
+/// The finding starts when this many of the latest 32 blocks were late, and clears below half as many. A few blocks are always late for the
+/// whole network.
 const OFTEN_LATE: u32 = 16;
 
-/// The arrivals of the latest blocks, at whichever beacon node was first.
+/// Tracks which of the latest blocks arrived late, measured at whichever beacon node had them first.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
     latest: Slot,

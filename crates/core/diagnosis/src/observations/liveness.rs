@@ -1,7 +1,7 @@
-//! Finds peers that are frozen or cut off while their connections are still open.
+//! Detects peers that are frozen or cut off while their connections are still open.
 //!
-//! Every peer gives a sign of life each second: a status message, or else the answer to a ping. The network closes a connection only
-//! after several pings have timed out, which takes longer than a slot.
+//! Every peer gives a sign of life each second: a status message, or else a ping response. The network layer closes a connection only after
+//! several pings have timed out, which takes longer than a slot.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use std::time::Duration;
 use duty::Time;
 use qbft::PeerIndex;
 
-/// The pause between two looks at the pings.
+/// The interval between two checks for the peers' signs of life.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A peer is silent after so many looks without a new answer. Looks are counted and not seconds, so that a node which was frozen
-/// itself blames no peer.
+/// A peer counts as silent after this many polls without a new response. Counting polls rather than seconds keeps a node that was itself
+/// frozen from blaming its peers.
 const SILENT_AFTER: u8 = 5;
 
-/// Which of the connected peers answer.
+/// Tracks which connected peers are responding.
 #[derive(Debug, Default)]
 pub struct Liveness(BTreeMap<PeerIndex, Link>);
 
@@ -28,11 +28,11 @@ struct Link {
 }
 
 impl Liveness {
-    /// Takes the connected peers, each with the number of its signs of life so far.
+    /// Records one poll of the connected peers. Each peer comes with its total number of responses so far.
     pub fn look(&mut self, connected: impl Iterator<Item = (PeerIndex, u64)>, now: Time) {
         let link = |(peer, responses)| {
             let link = match self.0.get(&peer).copied() {
-                // A program that has never answered may not know pings.
+                // A peer that has never responded may not support pings.
                 Some(link) if link.responses == responses && responses > 0 => {
                     Link { quiet_looks: link.quiet_looks.saturating_add(1), ..link }
                 }
@@ -49,7 +49,7 @@ impl Liveness {
         self.0.get(&peer).is_some_and(|link| link.quiet_looks < SILENT_AFTER)
     }
 
-    /// Since when a connected peer has answered without a break. `None` if it is silent.
+    /// Returns the time since which a connected peer has been responding without interruption, or `None` if it is silent.
     pub(crate) fn responsive_since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         match self.0.get(&peer) {
             Some(link) if link.quiet_looks >= SILENT_AFTER => None,

@@ -1,4 +1,5 @@
-//! When too few nodes ran for a quorum. That is the one cause of all that was missed then, at whichever step.
+//! Tracks outages: periods in which too few nodes were running for a quorum. An outage is the sole cause reported for any duty missed
+//! during it, whichever step failed.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -8,12 +9,12 @@ use eth::{Slot, Spec};
 /// How many outages are kept. A duty that was missed in an earlier one is shown with the step at which it stopped.
 const KEPT: usize = 16;
 
-/// How many slots without enough working nodes are kept. That is more than the history of the duties has.
+/// How many slots without enough working nodes are remembered. This is more than the duty history covers.
 const KEPT_SLOTS: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
-    /// When the connections for a quorum were lost and were back, the newest first.
+    /// When a quorum of connections was lost and when it was restored, newest first.
     spans: VecDeque<(Time, Option<Time>)>,
     /// The slots in which enough nodes were connected, but some of them were silent or still starting.
     slots: BTreeSet<Slot>,
@@ -31,7 +32,8 @@ impl Outages {
         self.spans.truncate(KEPT);
     }
 
-    /// An outage begins before a dead peer's connection closes, and lasts until the nodes that have come back sign again.
+    /// Marks `slot` as part of an outage even though enough nodes were connected. An outage starts before a dead peer's connection closes,
+    /// and lasts until the returning nodes sign again.
     pub(crate) fn include(&mut self, slot: Slot) {
         self.slots.insert(slot);
         if self.slots.len() > KEPT_SLOTS {
@@ -44,7 +46,7 @@ impl Outages {
         self.spans.front()?.1
     }
 
-    /// Whether a quorum was lacking for at least half of the slot. A shorter break explains no missed duty.
+    /// Returns true if there was no quorum for at least half of the slot. A shorter gap does not explain a missed duty.
     pub(crate) fn covers(&self, slot: Slot, spec: &Spec) -> bool {
         let (start, length) = (spec.slot_start_ns(slot), spec.slot_duration_ns());
         let end = start.saturating_add(length);

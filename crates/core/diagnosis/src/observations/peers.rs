@@ -9,8 +9,8 @@ use wire::charon::{Ability, PeerInfo};
 
 use crate::gloas::GapKinds;
 
-/// The latest report and nickname of each peer. They stay when the peer disconnects, because that event may arrive after the report of
-/// the next connection. Each new connection requests a new report.
+/// The latest report and nickname of each peer. They are kept when the peer disconnects, because the disconnect event may arrive after the
+/// next connection's report. Each new connection requests a new report.
 #[derive(Debug, Default)]
 pub struct PeerReports(BTreeMap<PeerIndex, (PeerReport, Details)>);
 
@@ -26,30 +26,30 @@ struct Details {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shutdown {
     pub(crate) announced_at: Time,
-    /// Identifies the process that has announced it.
+    /// The start time of the peer's process that announced the shutdown, which identifies that process.
     pub(crate) started_s: u64,
 }
 
-/// What a peer has reported.
+/// What a peer has reported about itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerReport {
-    /// The hash of the lock that it runs; zero if it has sent something else than a hash.
+    /// The hash of the peer's lock, or zero if the peer sent something other than a hash.
     pub(crate) lock_hash: Root,
-    /// Whether it can do its duties for all validators of that lock. Charon and older releases do not report that.
+    /// Whether the peer can perform its duties for all validators in its lock. Charon and older releases do not report this.
     pub(crate) is_able: Option<bool>,
-    /// Whether it can sign the next duty. Charon and releases up to 0.7.0 do not report that.
+    /// Whether the peer can sign the next duty. Charon and releases up to 0.7.0 do not report this.
     pub(crate) ability: Option<Ability>,
-    /// Whether it has a backup with all its key shares of that lock. They do not report that either.
+    /// Whether the peer has a backup of all its key shares for its lock. Charon and older releases do not report this.
     pub(crate) has_backup: Option<bool>,
-    /// The hash of the lock to which it waits to switch; zero if it reports that there is none.
+    /// The hash of the lock that the peer is waiting to switch to, or zero if it reports that there is none.
     pub(crate) next_lock_hash: Option<Root>,
-    /// The epoch of the last fork in the schedule that it follows. Charon and older releases do not report that.
+    /// The epoch of the last fork in the peer's fork schedule. Charon and older releases do not report this.
     pub(crate) last_fork_epoch: Option<Epoch>,
-    /// Which of its parties are not known to be ready for Gloas.
+    /// The peer's components that are not known to be ready for Gloas.
     pub(crate) gloas_gaps: GapKinds,
-    /// The latest slot for which its operator has dismissed a missing signature.
+    /// The latest slot for which the peer's operator has dismissed a missing signature.
     pub(crate) repaired_slot: Option<Slot>,
-    /// When its process began, in Unix seconds by its own clock.
+    /// When the peer's process started, in Unix seconds by its own clock.
     pub(crate) started_s: u64,
 }
 
@@ -93,7 +93,7 @@ impl PeerReports {
         self.0.get(&peer)?.1.shutdown
     }
 
-    /// How many nodes the peer has said that it reaches only through the one at this position.
+    /// Returns how many nodes the peer reports that it can reach only through the node at `position`.
     pub(crate) fn reached_through(&self, peer: PeerIndex, position: usize) -> usize {
         let count = |relays: &[u8]| relays.iter().filter(|relay| usize::from(**relay) == position).count();
         self.0.get(&peer).map_or(0, |(_, more)| count(&more.sole_relays))
@@ -103,7 +103,7 @@ impl PeerReports {
         self.0.get(&peer).map(|(report, _)| *report)
     }
 
-    /// Empty if the peer has none, or has not reported yet.
+    /// Returns the peer's nickname. Empty if the peer has none, or has not reported yet.
     pub(crate) fn nickname(&self, peer: PeerIndex) -> String {
         self.0.get(&peer).map(|(_, names)| names.nickname.clone()).unwrap_or_default()
     }
@@ -123,13 +123,14 @@ impl PeerReports {
         self.get(peer).is_some_and(|report| match report.ability {
             Some(Ability::Unable) => true,
             Some(Ability::Waits) => false,
-            // Only this field tells of a single missing key share before its validator has missed duties.
+            // Only this field reveals a single missing key share before its validator has missed duties.
             Some(Ability::Signs) | None => report.is_able == Some(false),
         })
     }
 }
 
-/// As in `Phalanx 0.2.0 (0123abc)`. A peer chooses these texts, so they keep only what a version is made of.
+/// Formats a peer's software as in `Phalanx 0.2.0 (0123abc)`. The peer controls these strings, so they are truncated and reduced to the
+/// characters that occur in versions.
 pub(crate) fn program(name: &str, version: &str, commit: &str) -> String {
     let is_kept = |character: &char| character.is_ascii_alphanumeric() || ".-+".contains(*character);
     let [name, version, commit] =
