@@ -33,11 +33,29 @@ fn copy(from: &Path, to: &Path) {
 
 #[test]
 fn the_directory_of_a_released_node_opens_whole() {
-    for (release, steps) in
-        [("b3f0f0c", 110), ("8878174", 216), ("0d8c6f81", 740), ("f95269ef", 806), ("49037a91", 1306)]
-    {
+    for (release, steps) in [
+        ("b3f0f0c", 110),
+        ("8878174", 216),
+        ("0d8c6f81", 740),
+        ("f95269ef", 806),
+        ("49037a91", 1306),
+        ("479c7cf0", 1959),
+    ] {
         opens_whole(&copy_of(release), steps);
     }
+}
+
+#[test]
+fn the_earnings_of_release_0_7_0_give_the_totals_that_it_reported() {
+    let place = copy_of("479c7cf0");
+    let directory = place.path().display().to_string();
+
+    let report =
+        run(["report", "--data-dir", &directory, "--from", "2027-01-01", "--to", "2027-01-31", "--json"]);
+    let report: serde_json::Value = serde_json::from_str(&report.well().stdout).expect("JSON");
+
+    let total = &report["total"];
+    assert_eq!([&total["earned_gwei"], &total["included"], &total["blocks"]], [5_990_948, 4, 9]);
 }
 
 fn opens_whole(place: &TempDir, steps: usize) {
