@@ -160,20 +160,20 @@ fn every_flag_in_the_guides_exists() {
 fn the_table_lists_exactly_the_metrics_of_the_source() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let files = [
-        "telemetry/src/health.rs",
-        "telemetry/src/metrics.rs",
-        "telemetry/src/metrics/beacon_nodes.rs",
-        "telemetry/src/metrics/blocks.rs",
-        "telemetry/src/metrics/consensus.rs",
-        "telemetry/src/usage.rs",
-        "telemetry/src/metrics/tracker.rs",
-        "telemetry/src/metrics/rollback.rs",
-        "telemetry/src/metrics/upstream.rs",
-        "telemetry/src/metrics/validators.rs",
-        "telemetry/src/logging.rs",
-        "net/src/metrics.rs",
-        "beacon/src/client/metrics.rs",
-        "beacon/src/server/metrics.rs",
+        "program/telemetry/src/health.rs",
+        "program/telemetry/src/metrics.rs",
+        "program/telemetry/src/metrics/beacon_nodes.rs",
+        "program/telemetry/src/metrics/blocks.rs",
+        "program/telemetry/src/metrics/consensus.rs",
+        "program/telemetry/src/usage.rs",
+        "program/telemetry/src/metrics/tracker.rs",
+        "program/telemetry/src/metrics/rollback.rs",
+        "program/telemetry/src/metrics/upstream.rs",
+        "program/telemetry/src/metrics/validators.rs",
+        "program/telemetry/src/logging.rs",
+        "io/net/src/metrics.rs",
+        "io/beacon/src/client/metrics.rs",
+        "io/beacon/src/server/metrics.rs",
     ];
     let sources: String =
         files.iter().map(|file| fs::read_to_string(crates.join(file)).expect("a source file")).collect();
