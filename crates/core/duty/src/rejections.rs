@@ -1,6 +1,6 @@
-//! What the codes of the slashing ledger mean to an operator.
+//! Operator-facing explanations of the slashing ledger's rejection codes.
 
-/// Every code of [`slashing::Rejection`], in its order, with what happened and what to do.
+/// Every code of [`slashing::Rejection`], in declaration order, with a text that explains what happened and what to do.
 pub const REJECTIONS: [(&str, &str); 18] = [
     (
         "unknown_validator",

@@ -35,12 +35,12 @@ pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 pub struct PeerMemory {
     /// The highest signatures seen from each peer.
     pub seen: PeerWatermarks,
-    /// The node has been running and recording its peers' signatures since this time. A short restart does not reset this time.
+    /// The time since which the node has been running and recording its peers' signatures. A short restart does not reset it.
     pub since: Time,
-    /// Each peer's messages have arrived without a gap since the given time. Lists only the peers that were still in contact when these
-    /// records were saved.
+    /// The time since which each peer's messages have arrived without a gap. Lists only the peers that were still in contact when this
+    /// record was saved.
     pub linked: BTreeMap<PeerIndex, Time>,
-    /// When these records were saved. They cover nothing later.
+    /// When this record was saved. It covers no later signatures.
     pub until: Time,
 }
 
@@ -49,18 +49,18 @@ pub struct PeerMemory {
 pub struct InstanceId {
     /// When the process started, by its own clock.
     pub began: Time,
-    /// A number that no other process has.
+    /// A value that is unique to this process.
     pub nonce: [u8; 16],
 }
 
-/// The request that a node sends to each peer twice a slot.
+/// The rollback check's periodic request, which a node sends to each peer twice a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatermarkQuery {
     /// The process that sends the query.
     pub instance: InstanceId,
     /// A copy of the timestamp in the recipient's last reply. It proves that the sender of this query was running at that time.
     pub echo: Option<Time>,
-    /// Whether the query asks: "What are my highest signatures that you have seen?" The sender uses the answer to check its own ledger.
+    /// Whether the sender wants the highest signatures that the recipient has seen from it. The sender checks its own ledger against them.
     pub wants_watermarks: bool,
 }
 
@@ -69,13 +69,13 @@ pub struct WatermarkQuery {
 pub struct WatermarkReply {
     /// When the peer replied, by the peer's clock. The next query repeats this time.
     pub at: Time,
-    /// The highest epochs and slots that the peer has seen the querying node sign. `None` unless the query asked for them.
+    /// The highest epochs and slots that the peer has seen the querying node sign. `None` unless the query set `wants_watermarks`.
     pub seen: Option<Watermarks>,
-    /// The replying peer has been running and recording signatures since this time. Older releases do not report this.
+    /// The time since which the replying peer has been running and recording signatures. Older releases do not report it.
     pub since: Option<Time>,
     /// The start of the replying peer's uninterrupted contact with the querying node. Older releases do not report this.
     pub linked_since: Option<Time>,
-    /// Set if the querying node runs as several processes. Names the oldest process, apart from the one that sent the query.
+    /// If the querying node is running as several processes, the oldest of them other than the one that sent the query.
     pub duplicate: Option<InstanceId>,
 }
 
@@ -89,7 +89,7 @@ pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
     /// The highest signatures seen from each peer. Only checked partial signatures count, so the size is bounded by peers × validators.
     seen: PeerWatermarks,
-    /// This node has been running and recording its peers' signatures since this time. A short restart does not reset this time.
+    /// The time since which this node has been running and recording its peers' signatures. A short restart does not reset it.
     recording_since: Time,
     links: Links,
     /// The start time of each peer's current process, as reported by that process.
@@ -153,7 +153,7 @@ impl RollbackCheck {
         }
     }
 
-    /// Notes a signature of a peer.
+    /// Records a peer's signature by raising that peer's watermark for the validator.
     pub(crate) fn see(&mut self, peer: PeerIndex, key: GroupKey, highest: Watermark) {
         raise(self.seen.entry(peer).or_default(), key, highest);
     }
@@ -165,8 +165,8 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Records since when the peer has seen all our signatures. That is the later of two times. `peer_recording_since` is when the peer
-    /// began to record signatures. `linked_since` is when the peer's unbroken link to this node began.
+    /// Records the time since which the peer has seen all our signatures. This is the later of `peer_recording_since`, when the peer
+    /// started recording signatures, and `linked_since`, when its unbroken link to this node started.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -182,7 +182,7 @@ impl RollbackCheck {
         self.trust.set_linked_since(peer, linked_since);
     }
 
-    /// Notes a signature that this process sends.
+    /// Records a signature that this process sends to its peers.
     pub(crate) fn note_sent(&mut self, key: GroupKey, highest: Watermark) {
         raise(&mut self.sent, key, highest);
     }
@@ -241,7 +241,7 @@ impl RollbackCheck {
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
         // `linked_since` is the start of our uninterrupted contact with the peer. If the peer is silent, use `now`.
         let linked_since = self.links.since(to, now).unwrap_or(now);
-        // If a second process of the peer is running, tell the peer that process's ID.
+        // If a second process of the peer is running, report that process's ID to the peer.
         let duplicate = self.duplicates.other_process_of(to, &query.instance, now);
         WatermarkReply {
             at: now,

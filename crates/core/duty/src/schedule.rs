@@ -1,4 +1,4 @@
-//! Which duties there are, and when each begins.
+//! The duty schedule: which duties the cluster's validators have, and when each one starts.
 
 mod requests;
 mod resolved;
@@ -15,10 +15,10 @@ use self::retries::Retries;
 use crate::window::Window;
 use crate::{Duty, DutyKind, EpochDuties, Head, PayloadMember, ProposerSlot, SyncMember};
 
-/// For how many heads the engine remembers whether they were verified. Sync committee duties are reported two slots later.
+/// The number of recent heads whose optimistic status is remembered. Sync committee duties need it when they are reported, two slots later.
 const REMEMBERED_HEADS: usize = 4;
 
-/// The kinds of duties that begin by themselves in their slot.
+/// The duty kinds that the schedule starts automatically in their slot.
 const KINDS: [DutyKind; 6] = [
     DutyKind::Proposer,
     DutyKind::Attester,
@@ -32,30 +32,30 @@ const KINDS: [DutyKind; 6] = [
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
     epochs: BTreeMap<Epoch, Resolved>,
-    /// When each epoch's duties were last requested. They are requested once a slot, unless a request has failed or a new head gives a
-    /// reason to expect another response.
+    /// When each epoch's duties were last requested. They are requested at most once a slot, unless a request has failed or a new head
+    /// suggests that the response has changed.
     requested: BTreeMap<Epoch, Time>,
     retries: Retries,
-    /// The epoch for whose duties a validator client has lately waited.
+    /// An epoch whose unknown duties a validator client is already waiting for, so they are requested without delay.
     demanded: Option<Epoch>,
     head: Option<Head>,
-    /// The latest block that was a verified head before the attestations of its slot were due.
+    /// The latest block that became a verified (non-optimistic) head before its slot's attestations were due.
     timely: Option<Root>,
-    /// Whether the latest heads were optimistic when they were announced, by their slots.
+    /// Whether each recent head was optimistic when it was announced, by slot.
     optimistic: BTreeMap<Slot, bool>,
     /// The cluster's validators on the chain, as the beacon node last reported them.
     validators: BTreeMap<ValidatorIndex, GroupKey>,
-    /// The last slot of each kind that was begun: duties begin in rising slot order, so that what is signed for a
-    /// later slot is never overtaken by an earlier one.
+    /// The latest slot in which each kind of duty was started. Duties start in ascending slot order, so nothing is signed for an earlier
+    /// slot after a later one.
     begun: BTreeMap<DutyKind, Slot>,
-    /// Until when no duty begins unless something happens.
+    /// The cached time of the next event. No duty starts before then unless the schedule changes.
     quiet_until: Option<Time>,
 }
 
 static NO_MEMBERS: BTreeMap<GroupKey, SyncMember> = BTreeMap::new();
 
 impl Schedule {
-    /// The validators that attest in the slot; none while that is not known.
+    /// Returns the validators that attest in the slot, or `None` if they are not known yet.
     pub(crate) fn attesters(&self, window: &Window, slot: Slot) -> Option<&BTreeMap<GroupKey, AttesterDuty>> {
         static NOBODY: BTreeMap<GroupKey, AttesterDuty> = BTreeMap::new();
         let resolved = self.epochs.get(&window.spec().epoch_of(slot))?;
@@ -65,7 +65,7 @@ impl Schedule {
         Some(resolved.attesters.get(&slot).unwrap_or(&NOBODY))
     }
 
-    /// The key of the validator of that index, if it attests in the slot.
+    /// Returns the key of the validator with this index, if it attests in the slot.
     pub(crate) fn attester(
         &self,
         window: &Window,
@@ -75,7 +75,7 @@ impl Schedule {
         self.epochs.get(&window.spec().epoch_of(slot))?.keys.get(&(slot, validator)).copied()
     }
 
-    /// The cluster's validator that proposes in the slot, if one does and the epoch is resolved.
+    /// Returns the cluster's validator that proposes in the slot, if there is one and the epoch's duties are known.
     pub(crate) fn proposer(&self, window: &Window, slot: Slot) -> Option<&ProposerSlot> {
         // Beacon nodes list a proposer for slot 0 too, but its block is the genesis.
         if slot == Slot(0) {
@@ -85,20 +85,20 @@ impl Schedule {
         self.epochs.get(&epoch)?.proposers.get(&slot)
     }
 
-    /// The cluster's members of the sync committee that are to sign in the slot. None in slot 0: its head is the genesis,
-    /// and most clients wait for a block.
+    /// Returns the cluster's sync committee members that should sign in the slot. Empty for slot 0, whose head is the genesis block: most
+    /// clients wait for a real block.
     pub(crate) fn sync_members(&self, window: &Window, slot: Slot) -> &BTreeMap<GroupKey, SyncMember> {
         if slot == Slot(0) { &NO_MEMBERS } else { self.sync_committee(window, slot) }
     }
 
-    /// The cluster's members of the sync committee that may sign in the slot, which is the committee of the next slot's epoch. This
-    /// includes slot 0, because Prysm signs the genesis block too.
+    /// Returns the cluster's sync committee members that may sign in the slot, using the committee of the next slot's epoch. This includes
+    /// slot 0, because Prysm also signs the genesis block.
     pub(crate) fn sync_committee(&self, window: &Window, slot: Slot) -> &BTreeMap<GroupKey, SyncMember> {
         let epoch = window.spec().epoch_of(Slot(slot.0.saturating_add(1)));
         self.epochs.get(&epoch).map_or(&NO_MEMBERS, |resolved| &resolved.sync_members)
     }
 
-    /// The cluster's members of the slot's payload timeliness committee; none while that is not known.
+    /// Returns the cluster's members of the slot's payload timeliness committee, or `None` if they are not known yet.
     pub(crate) fn payload_committee(
         &self,
         window: &Window,
@@ -112,7 +112,7 @@ impl Schedule {
         Some(resolved.payload_committee.get(&slot).unwrap_or(&NOBODY))
     }
 
-    /// The key of the cluster's validator of that index.
+    /// Returns the key of the cluster's validator with this index.
     pub(crate) fn key_of(&self, validator: ValidatorIndex) -> Option<GroupKey> {
         self.validators.get(&validator).copied()
     }
@@ -131,7 +131,7 @@ impl Schedule {
         resolved.is_some_and(|resolved| !resolved.unknown.contains(&reported))
     }
 
-    /// Adds the known duties that a response omits. Duties only grow while their dependent root stands.
+    /// Adds already known duties that a new response omits. Duties are never removed while their dependent root is unchanged.
     pub(crate) fn add_omitted(&self, duties: &mut EpochDuties) {
         if let Some(known) = self.epochs.get(&duties.epoch) {
             known.add_omitted(duties);
@@ -204,7 +204,7 @@ impl Schedule {
         self.quiet_until = None;
     }
 
-    /// Whether a response repeats the very attesters that the head contradicts, as a cache does after a reorganisation.
+    /// Whether a response repeats attester duties that the head has already shown to be outdated, as a stale cache does after a reorg.
     fn has_superseded_attesters(&self, window: &Window, duties: &EpochDuties) -> bool {
         let root = duties.attester_dependent_root;
         let is_repeated =
@@ -215,8 +215,9 @@ impl Schedule {
         is_repeated && self.head.is_some_and(contradicts)
     }
 
-    /// Notes that a response lacks duties of the epoch, and repeats the request soon if they are needed in this slot. An epoch's last slot
-    /// needs the sync committee of the next epoch, and under Gloas its proposers, whose preferences come before their slots.
+    /// Handles a response that is missing some of the epoch's duties, and schedules a retry if they are needed in this slot. An epoch's
+    /// last slot needs the next epoch's sync committee. Under Gloas it also needs the next proposers, whose preferences are sent ahead of
+    /// their slots.
     pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, is_needed_ahead: bool) {
         let slot = window.slot_at(now);
         let is_present = epoch == window.spec().epoch_of(slot);
@@ -228,9 +229,10 @@ impl Schedule {
         }
     }
 
-    /// Notes that the epoch's duties have just come from beacon nodes of which none is healthy. Every block up to the end of the epoch
-    /// before the last one changes the shuffling, so a beacon node that lacks one of them names other validators than the chain.
-    /// One that has stated no head is just starting, and may have lost its blocks.
+    /// Records that the epoch's duties came only from unhealthy beacon nodes, and marks them as lagging if the head is too old.
+    ///
+    /// The shuffling depends on every block up to the end of `epoch - 2`, so a beacon node that is missing one of them returns the wrong
+    /// validators. A beacon node that has reported no head is just starting, and may have lost its blocks.
     pub(crate) fn note_unhealthy_source(&mut self, window: &Window, epoch: Epoch, stated_head: Option<Slot>) {
         let seeded_before = window.spec().first_slot(Epoch(epoch.0.saturating_sub(1)));
         let is_old = |head: Slot| head.0.saturating_add(1) < seeded_before.0;
@@ -242,7 +244,8 @@ impl Schedule {
         }
     }
 
-    /// Whether a lagging beacon node has named the validators that have the duty. A sync committee is known a day ahead.
+    /// Whether the validators for this duty came from a lagging beacon node. Always false for sync committee duties, which are known a day
+    /// ahead.
     pub(crate) fn is_from_lagging_node(&self, window: &Window, duty: Duty) -> bool {
         let is_shuffled = match resolved_with(duty.kind) {
             DutyKind::Proposer | DutyKind::PayloadAttestation => true,
@@ -268,9 +271,9 @@ impl Schedule {
         }
     }
 
-    /// Repeats the request for an unknown payload committee when a later block becomes the head. The state's upgrade to Gloas computes
-    /// the first committees, so a beacon node may refuse them until it has imported a block of Gloas. The next slot's request would
-    /// come too late for the votes on that block.
+    /// Requests an unknown payload committee again when a later block becomes the head. The first committees are computed by the state
+    /// upgrade to Gloas, so a beacon node may reject the request until it has imported a Gloas block. Waiting for the next slot's request
+    /// would be too late to attest to that block's payload.
     fn refetch_payload_committee(&mut self, window: &Window, head_slot: Slot) {
         let epoch = window.spec().epoch_of(head_slot);
         let Some(resolved) = self.epochs.get(&epoch) else { return };
@@ -280,7 +283,7 @@ impl Schedule {
         }
     }
 
-    /// Notes when the head has arrived.
+    /// Marks the head as timely if it is verified and its slot's attestations are not due yet.
     pub(crate) fn time_head(&mut self, window: &Window, now: Time) {
         let is_timely =
             |head: &Head| !head.is_optimistic && now < window.due(Duty::new(head.slot, DutyKind::Attester));
@@ -297,8 +300,8 @@ impl Schedule {
         self.optimistic.range(..=slot).next_back().is_some_and(|(_, is_optimistic)| *is_optimistic)
     }
 
-    /// Which of the head's two dependent roots determines the proposers depends on the fork and on the beacon node's version of the
-    /// endpoint.
+    /// Marks the epoch's duties as outdated if the proposers' dependent root matches neither of the head's two dependent roots. Which of
+    /// the two applies depends on the fork and on the beacon node's version of the endpoint.
     fn outdate_if_proposers_moved(&mut self, epoch: Epoch, head: &Head) {
         let Some(resolved) = self.epochs.get_mut(&epoch) else { return };
         let root = resolved.proposer_dependent_root;
@@ -311,7 +314,8 @@ impl Schedule {
         }
     }
 
-    /// The old duties stay until the new ones are here: some of them are still right.
+    /// Marks the epoch's duties as outdated if the attesters' dependent root has changed. The old duties are kept until the new ones
+    /// arrive, because some of them are still correct.
     fn outdate_if_moved(&mut self, epoch: Epoch, dependent_root: Root) {
         let Some(resolved) = self.epochs.get_mut(&epoch) else { return };
         let is_known = !resolved.attester_dependent_root.is_zero() && !dependent_root.is_zero();
@@ -331,7 +335,7 @@ impl Schedule {
         self.head.as_ref()
     }
 
-    /// The duties that begin now, each once, in rising slot order.
+    /// Returns the duties that start now, in ascending slot order. Each duty is returned only once.
     pub(crate) fn begin(&mut self, window: &Window, now: Time) -> Vec<Duty> {
         if now < window.slot_start(Slot(0)) {
             return Vec::new();
@@ -381,15 +385,16 @@ impl Schedule {
         }
     }
 
-    /// A duty that signs the head begins early, as soon as the slot's block is the head, unless that head shows that the duties have changed.
+    /// Whether the duty may start now. A duty that signs the head starts early, as soon as the slot's block is the head, unless that head
+    /// shows that the duties have changed.
     fn may_begin(&self, window: &Window, duty: Duty, now: Time) -> bool {
         let head_is_here = self.head.is_some_and(|head| head.slot >= duty.slot);
         let is_early = signs_the_head(duty.kind) && head_is_here && !self.is_outdated(window, duty.slot);
         (is_early || now >= self.latest_begin(window, duty)) && now < window.deadline(duty)
     }
 
-    /// A duty begins when it is due. But outdated attesters wait for the new ones until the aggregates are due, because a vote in the wrong
-    /// slot earns nothing, and takes the place of the validator's only vote of the epoch.
+    /// Returns the latest time at which the duty starts, normally its due time. Outdated attester duties wait for their replacement until
+    /// aggregates are due, because attesting in the wrong slot earns nothing and uses up the validator's only attestation of the epoch.
     fn latest_begin(&self, window: &Window, duty: Duty) -> Time {
         if duty.kind == DutyKind::Attester && self.is_outdated(window, duty.slot) {
             return window.due(Duty::new(duty.slot, DutyKind::Aggregator));
@@ -406,7 +411,7 @@ impl Schedule {
         self.quiet_until.is_some_and(|until| now < until)
     }
 
-    /// Notes that every duty that can begin now has begun.
+    /// Caches the time of the next event. Call this after starting every duty that can start now.
     pub(crate) fn settle(&mut self, window: &Window, now: Time) {
         self.quiet_until = None;
         // Before genesis the schedule is never quiet, so that the first epoch's duties are requested once a slot.
@@ -419,12 +424,12 @@ impl Schedule {
         self.quiet_until = None;
     }
 
-    /// When something may begin next.
+    /// Returns the next time at which a duty may start or a request for duties may be due.
     pub(crate) fn next_event(&self, window: &Window, now: Time) -> Time {
         self.quiet_until.filter(|until| now < *until).unwrap_or_else(|| self.find_next_event(window, now))
     }
 
-    /// Whether the cached time is that of the next event.
+    /// Whether the cached time of the next event matches a freshly computed one.
     pub(crate) fn knows_next_event(&self, window: &Window, now: Time) -> bool {
         self.next_event(window, now) == self.find_next_event(window, now)
     }
@@ -445,12 +450,12 @@ impl Schedule {
         events.filter(|at| now < *at).fold(next_slot, Time::min)
     }
 
-    /// How many epochs are known.
+    /// Returns the number of epochs with known duties.
     pub(crate) fn len(&self) -> usize {
         self.epochs.len()
     }
 
-    /// Drops epochs that are over.
+    /// Drops the duties of epochs more than two before the current one.
     pub(crate) fn evict(&mut self, window: &Window, now: Time) {
         self.quiet_until = None;
         let epoch = window.spec().epoch_of(window.slot_at(now));
@@ -460,7 +465,7 @@ impl Schedule {
     }
 }
 
-/// The kind of duty whose response from the beacon node also determines who has duties of this kind.
+/// Returns the duty kind whose beacon node response also determines which validators have duties of `kind`.
 fn resolved_with(kind: DutyKind) -> DutyKind {
     match kind {
         DutyKind::Proposer
@@ -480,7 +485,7 @@ fn is_since_gloas(window: &Window, slot: Slot) -> bool {
     window.spec().fork_at(window.spec().epoch_of(slot)) >= Fork::Gloas
 }
 
-/// The registrations with builders are sent once an epoch.
+/// Returns the builder registration duty for the slot's epoch. Registrations are sent once an epoch.
 fn registration(window: &Window, slot: Slot) -> Duty {
     Duty::new(window.spec().first_slot(window.spec().epoch_of(slot)), DutyKind::BuilderRegistration)
 }

@@ -1,4 +1,4 @@
-//! Requests of the validator client for complete selection proofs.
+//! Holds the validator client's requests for selection proofs until the proofs have been combined from the nodes' partial signatures.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,10 @@ use qbft::Time;
 
 use crate::{Assignment, Duty, DutyKind, RequestId, Signed};
 
-/// The most requests that are held at the same time. Some clients send one for each validator and slot.
+/// The maximum number of pending requests. Some clients send one for each validator and slot.
 const MAX_HELD: usize = 16_384;
 
-/// The held requests.
+/// The validator client's requests that are waiting for complete selection proofs.
 #[derive(Debug, Default)]
 pub(crate) struct Selections(BTreeMap<RequestId, Held>);
 
@@ -25,7 +25,7 @@ struct Held {
     missing: BTreeSet<(Duty, Assignment)>,
 }
 
-/// The contents of a request.
+/// A validator client's request for complete selection proofs, carrying its partial proofs.
 #[derive(Clone, Debug)]
 pub(crate) enum SelectionRequest {
     Committee(Vec<BeaconCommitteeSelection>),
@@ -33,7 +33,7 @@ pub(crate) enum SelectionRequest {
     Aggregators(Vec<AggregatorQuery>),
 }
 
-/// One partial proof of a request.
+/// One partial selection proof in a validator client's request.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestItem {
     pub(crate) duty: Duty,
@@ -61,7 +61,7 @@ impl SelectionRequest {
         }
     }
 
-    /// The kind of duty that the proofs are for; none for a query of which validators aggregate.
+    /// Returns the duty kind that the proofs are for, or `None` if the request only queries which validators aggregate.
     pub(crate) fn purpose(&self) -> Option<DutyKind> {
         match self {
             SelectionRequest::Committee(_) => Some(DutyKind::Aggregator),
@@ -93,7 +93,7 @@ fn sync_item(selection: &SyncCommitteeSelection) -> RequestItem {
 }
 
 impl Selections {
-    /// Whether no further request can be held.
+    /// Whether the limit on pending requests has been reached.
     pub(crate) fn is_full(&self) -> bool {
         self.0.len() >= MAX_HELD
     }
@@ -109,7 +109,7 @@ impl Selections {
         self.0.insert(request, Held { selection_request, respond_by, missing });
     }
 
-    /// Notes that these proofs are complete. Removes and returns the requests that lack no proof any more.
+    /// Marks these proofs as complete. Removes and returns the requests that now have all their proofs.
     pub(crate) fn completed(
         &mut self,
         complete: &[(Duty, Assignment)],
@@ -122,7 +122,7 @@ impl Selections {
         self.release(|held| held.missing.is_empty())
     }
 
-    /// Removes and returns the requests whose deadline has come.
+    /// Removes and returns the requests that have reached their deadline.
     pub(crate) fn expired(&mut self, now: Time) -> Vec<(RequestId, SelectionRequest)> {
         self.release(|held| held.respond_by <= now)
     }

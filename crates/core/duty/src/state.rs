@@ -1,4 +1,4 @@
-//! All that is known of one duty.
+//! The engine's per-duty state: consensus progress, signatures and pending requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,78 +14,78 @@ use crate::{Assignment, ClientQuery, Content, Duty, Reason, RequestId};
 /// The state of one duty, from its first message or event until it is over.
 #[derive(Default)]
 pub(crate) struct DutyState {
-    /// How far the agreement has come.
+    /// The progress of consensus on this duty.
     pub(crate) phase: Phase,
     /// The consensus instance. `None` until the duty begins or a peer sends a message for it, and for duties without consensus.
     pub(crate) agreement: Option<Box<Agreement>>,
     /// The partial signatures, and the complete ones made from them.
     pub(crate) signatures: PartialSignatures,
-    /// Requests of the validator client that wait for the decision.
+    /// The validator client's requests that are waiting for the consensus decision.
     pub(crate) requests: Vec<(RequestId, ClientQuery)>,
-    /// A step of this kind of duty that waits, and until when.
+    /// A delayed step specific to this kind of duty, and when it is due.
     pub(crate) planned: Option<(PlannedStep, Time)>,
-    /// Of a proposal: the whole blocks that belong to blinded ones.
+    /// For a proposal: the full blocks that correspond to blinded ones.
     pub(crate) whole_blocks: WholeBlocks,
-    /// Of a payload: whether its block is decided, and the envelope has not arrived. The state of the block ends before this duty is
-    /// reported.
+    /// For a payload duty: whether its block is decided but the envelope has not arrived. Stored here because the block's state is dropped
+    /// before this duty is reported.
     pub(crate) lacks_envelope: bool,
-    /// Of sync committee messages: the heads that the nodes would sign.
+    /// For sync committee messages: the head that each node would sign.
     pub(crate) sync_heads: SyncHeads,
-    /// Why the permit was withheld until the validator client had stopped waiting, if it was requested after that.
+    /// Why the permit was withheld, if it was requested only after the duty's slot, when the validator client had stopped waiting.
     pub(crate) withheld_too_long: Option<Reason>,
     /// Whether none of this node's beacon nodes was healthy when the cluster decided.
     pub(crate) is_decided_while_unhealthy: bool,
-    /// The seats whose signatures this node expects to be published, and whether they were.
+    /// The assignments whose signatures this node expects to be published, and whether each one has been.
     expected: BTreeMap<Assignment, bool>,
-    /// When the duty's steps ended, to explain why the duty was missed.
+    /// When each of the duty's steps finished. Used to explain a missed duty.
     pub(crate) times: Times,
-    /// The peers that signed for an expected seat after the deadline.
+    /// The peers that signed for an expected assignment after the deadline.
     late: BTreeSet<(Assignment, PeerIndex)>,
 }
 
-/// When the steps of a duty first ended.
+/// When each step of a duty first finished.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Times {
-    /// The local beacon node delivered a value.
+    /// When the local beacon node returned a value.
     pub(crate) fetched: Option<Time>,
-    /// The cluster decided.
+    /// When the cluster decided.
     pub(crate) decided: Option<Time>,
-    /// The permit was requested.
+    /// When the permit was requested.
     pub(crate) permit_requested: Option<Time>,
-    /// The ledger wrote the permit.
+    /// When the ledger wrote the permit.
     pub(crate) permitted: Option<Time>,
-    /// A signature was complete.
+    /// When the first signature was combined.
     pub(crate) complete: Option<Time>,
 }
 
-/// How far the agreement on the duty has come. A duty without consensus stays idle: it only has signatures.
+/// The progress of consensus on a duty. A duty without consensus only collects signatures, and stays `Idle`.
 #[derive(Debug, Default)]
 pub(crate) enum Phase {
-    /// Not begun here, though peers may have sent messages.
+    /// The duty has not started on this node, though peers may have sent messages for it.
     #[default]
     Idle,
-    /// Due, but no validator of the cluster is known to be selected for it.
+    /// The duty is due, but none of the cluster's validators is known to be selected as an aggregator.
     AwaitingSelection,
-    /// Due, but the local beacon node has not returned final data for the payload attestation yet.
+    /// The payload attestation is due, but the local beacon node has not returned final data for it yet.
     AwaitingBlock,
-    /// The local beacon node has seen no block in time: the duty begins only if a peer has begun it.
+    /// The local beacon node saw no block in time, so the duty starts only if a peer has started it.
     WithoutBlock,
     /// Consensus is running.
     Agreeing,
-    /// The cluster has decided on a hash in that round, but the value has not arrived. Nothing can be signed until it does.
+    /// The cluster decided on a hash in `round`, but the value has not arrived. Nothing can be signed until it does.
     DecidedWithoutValue { round: Round, leader: PeerIndex },
-    /// The cluster has decided on a value; the permit says what this node may sign of it.
+    /// The cluster has decided on a value. The permit status says which parts of it this node may sign.
     Decided(PermitStatus),
 }
 
-/// A duty's step that waits for a moment. No duty waits for two of them at once.
+/// A step of a duty that is scheduled for a later time. A duty has at most one such step at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlannedStep {
     /// Requests the data of a payload attestation again, because the last response was not final.
     FetchPayloadVote,
-    /// Looks again for the head of the sync committee messages.
+    /// Retries choosing the head for the sync committee messages.
     ChooseSyncHead,
-    /// Sends the envelope of the own decided block, although the own client has not signed the block.
+    /// Sends the payload envelope for this node's own decided block, even though the local validator client has not signed the block.
     SendEnvelope,
     /// Requests a copy of the decided block, which has not appeared on the chain.
     RequestBlock,
@@ -100,7 +100,7 @@ impl DutyState {
         matches!(self.phase, Phase::Agreeing)
     }
 
-    /// What this node may sign of the decision; none before there is one.
+    /// Returns the permit status of the decided value, or `None` until there is one.
     pub(crate) fn permit(&self) -> Option<&PermitStatus> {
         match &self.phase {
             Phase::Decided(permit) => Some(permit),
@@ -108,7 +108,7 @@ impl DutyState {
         }
     }
 
-    /// Why this node has turned away the validator client that waited for the decision, if it has.
+    /// Returns why the validator client was denied the decided value, if it was.
     pub(crate) fn turned_away(&self) -> Option<Reason> {
         match self.permit() {
             Some(PermitStatus::Withheld(reason) | PermitStatus::Refused(reason)) => Some(*reason),
@@ -139,14 +139,14 @@ impl DutyState {
         matches!(self.phase, Phase::DecidedWithoutValue { .. })
     }
 
-    /// Expects the duty of that seat; false when it was expected before.
+    /// Adds an assignment to those expected for this duty. Returns false if it was already expected.
     pub(crate) fn expect(&mut self, assignment: Assignment) -> bool {
         let is_new = !self.expected.contains_key(&assignment);
         self.expected.entry(assignment).or_insert(false);
         is_new
     }
 
-    /// Gives the duty to this seat in place of the one that was expected and has not done it; false when there is no such seat.
+    /// Replaces the expected assignment with this one. Returns false if none was expected, or if it is already done.
     pub(crate) fn reassign(&mut self, assignment: Assignment) -> bool {
         let Some(previous) = self.expected.first_entry() else { return false };
         let is_done = *previous.get();
@@ -157,31 +157,31 @@ impl DutyState {
         self.expect(assignment)
     }
 
-    /// Marks the duty of that seat as done; false when it was done or not expected.
+    /// Marks the assignment as done. Returns false if it was already done or was not expected.
     pub(crate) fn mark_done(&mut self, assignment: &Assignment) -> bool {
         let Some(is_done) = self.expected.get_mut(assignment) else { return false };
         let was_done = std::mem::replace(is_done, true);
         !was_done
     }
 
-    /// The seats that were expected, and whether they are done.
+    /// Returns the expected assignments, and whether each is done.
     pub(crate) fn expected(&self) -> impl ExactSizeIterator<Item = (&Assignment, bool)> {
         self.expected.iter().map(|(assignment, done)| (assignment, *done))
     }
 
-    /// Notes that a peer's partial signature came after the deadline, if the seat is expected.
+    /// Records that a peer's partial signature arrived after the deadline, if the assignment is expected.
     pub(crate) fn note_late_partial(&mut self, assignment: Assignment, peer: PeerIndex) {
         if self.expected.contains_key(&assignment) {
             self.late.insert((assignment, peer));
         }
     }
 
-    /// The peers whose partial signature for the seat came after the deadline.
+    /// Returns the peers whose partial signature for the assignment arrived after the deadline.
     pub(crate) fn late_peers(&self, assignment: Assignment) -> impl Iterator<Item = PeerIndex> {
         self.late.range((assignment, PeerIndex(0))..=(assignment, PeerIndex(u8::MAX))).map(|(_, peer)| *peer)
     }
 
-    /// Clears the expected seats, once the outcome of the duty has been reported.
+    /// Clears the expected assignments once the duty's outcome has been reported.
     pub(crate) fn close(&mut self) {
         self.expected.clear();
     }

@@ -1,7 +1,7 @@
-//! Which head the sync committee members of this node sign when the nodes' heads differ (docs/protocol/fast-protocol.md).
+//! Chooses the head that this node's sync committee members sign when the nodes' heads differ (docs/protocol/fast-protocol.md).
 //!
-//! A validator client signs once in a slot, so the choice has to be made before it signs. Nothing here can be slashed: a wrong choice costs
-//! the messages of one slot, as no choice would.
+//! A validator client signs once per slot, so the choice has to be made before it signs. Nothing here is slashable: a wrong choice loses
+//! one slot's messages, which is no worse than not choosing.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,12 @@ use qbft::{PeerIndex, Time};
 
 use crate::SyncHead;
 
-/// The heads that the nodes would sign in one slot.
+/// The head that each node would sign in its sync committee messages for one slot.
 #[derive(Debug, Default)]
 pub(crate) struct SyncHeads {
-    /// The latest head that each node has named, this node included.
+    /// The latest head that each node has announced, including this node.
     pub(crate) claims: BTreeMap<PeerIndex, SyncHead>,
-    /// Until when this node waits for peers that have named no head yet. It is set at the first request.
+    /// How long this node waits for peers that have not announced a head yet. Set on the validator client's first request.
     pub(crate) wait_until: Option<Time>,
     /// The head that this node's validator client has been given.
     pub(crate) chosen: Option<Root>,
@@ -23,13 +23,13 @@ pub(crate) struct SyncHeads {
     pub(crate) is_passed_on: bool,
 }
 
-/// What a node knows when it chooses.
+/// The inputs for choosing the head that the sync committee messages sign.
 pub(crate) struct Choice<'a> {
-    /// The slot of the messages.
+    /// The slot of the sync committee messages.
     pub(crate) slot: Slot,
-    /// The head of the local beacon node when the client asked.
+    /// The local beacon node's head at the time of the validator client's request.
     pub(crate) own: SyncHead,
-    /// How many peers may still name a head.
+    /// How many peers may still announce a head.
     pub(crate) pending: usize,
     pub(crate) threshold: usize,
     pub(crate) faults: usize,
@@ -40,10 +40,10 @@ pub(crate) struct Choice<'a> {
 }
 
 impl SyncHeads {
-    /// The head to sign, or `None` while it is better to wait.
+    /// Returns the head to sign, or `None` if it is better to wait.
     ///
-    /// Nodes that had the slot's block have signed it at once, so the others move to the newest head. A node signs a head that it does not
-    /// have only if f + 1 nodes have verified it, and never one that its own execution client has not verified yet.
+    /// Nodes that had the slot's block signed it immediately, so the others move to the newest head. A node signs a head that it does not
+    /// have only if f + 1 nodes have verified it, and never one that its own execution client has yet to verify.
     pub(crate) fn choose(&self, choice: &Choice<'_>) -> Option<Root> {
         let own = choice.own.root;
         if choice.own.slot == Some(choice.slot) || self.support(own) >= choice.threshold {
@@ -66,7 +66,7 @@ impl SyncHeads {
         }
     }
 
-    /// The block of that slot, if more than so many nodes name it.
+    /// Returns the root of a block in `slot` that more than `nodes` nodes have announced as their head, if any.
     pub(crate) fn block_named_by_more_than(&self, slot: Slot, nodes: usize) -> Option<Root> {
         let roots = || self.claims.values().filter(|claim| claim.slot == Some(slot)).map(|claim| claim.root);
         roots().find(|root| roots().filter(|other| other == root).count() > nodes)
@@ -76,7 +76,8 @@ impl SyncHeads {
         self.claims.values().filter(|claim| claim.root == root).count()
     }
 
-    /// The slot of the block. The f highest claims are left out if there are more, so that Byzantine peers cannot make an old block new.
+    /// Returns the block's slot according to the nodes that announced it. The f highest claims are ignored if there are more than f, so
+    /// that Byzantine peers cannot pass off an old block as new.
     fn slot_of(&self, root: Root, choice: &Choice<'_>) -> Slot {
         let claims = self.claims.values().filter(|claim| claim.root == root);
         let mut slots: Vec<Slot> = claims.filter_map(|claim| claim.slot).collect();

@@ -1,4 +1,4 @@
-//! The timers of a duty, each with its name. `engine/timers.rs` has those of the engine, and what happens when one fires.
+//! The timers of a single duty. The engine's own timers, and the handlers for when a timer fires, are in `engine/timers.rs`.
 
 use qbft::Time;
 
@@ -10,32 +10,32 @@ use crate::window::Window;
 /// A timer of one duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timer {
-    /// The timer of the wire ends the round.
+    /// The protocol's round timer, which ends the current consensus round.
     Round,
-    /// The round has taken so long that this node asks to skip it.
+    /// Fires when the round has taken so long that this node requests to skip it.
     SkipTimeout,
-    /// Peers' signatures may show a decision whose COMMITs have not come.
+    /// Fires to check whether the peers' partial signatures reveal a decision whose COMMITs have not arrived.
     Follow,
-    /// The verdict on a leader's block stops waiting for the own block.
+    /// Fires when validation of a leader's block stops waiting for the local block to compare it with.
     OwnBlock,
-    /// The weaker rules for values begin.
+    /// Fires when the weaker validation rules for consensus values take effect.
     WeakerRules,
-    /// The inquiry among several beacon nodes stops waiting for one of them.
+    /// Fires when a fan-out to several beacon nodes stops waiting for one of them.
     FanOut,
-    /// The beacon node is asked again for a value or about a block.
+    /// Fires to retry a beacon node request for a value or for a block's status.
     Retry,
-    /// The next peer is asked for a missing value.
+    /// Fires to request a missing value from the next peer.
     ValueRequest,
-    /// The duty's own step that waits for a moment.
+    /// Fires when the duty's `PlannedStep` is due.
     Step,
-    /// A ledger that could not write is asked again.
+    /// Fires to retry the permit request after the ledger failed to write.
     PermitRetry,
-    /// The validator client's requests have waited long enough.
+    /// Fires when the validator client's pending requests time out.
     ResponseDeadline,
 }
 
 impl Timer {
-    /// Those that run while the cluster agrees.
+    /// The timers that only run while consensus is in progress.
     pub(crate) const OF_AGREEMENT: [Timer; 7] = [
         Timer::Round,
         Timer::SkipTimeout,
@@ -56,7 +56,7 @@ pub(crate) fn take_if_due(timer: &mut Option<Time>, now: Time) -> bool {
 }
 
 impl DutyState {
-    /// When the timer fires, if it runs.
+    /// Returns when the timer fires, or `None` if it is not running.
     pub(crate) fn time_of(&self, timer: Timer, duty: Duty, window: &Window) -> Option<Time> {
         let agreement = self.agreement.as_deref();
         let undecided = || agreement.filter(|agreement| self.is_agreeing() && agreement.decided.is_none());

@@ -1,8 +1,8 @@
-//! Whether a value may be prepared: the validity predicate of consensus, as pure functions.
+//! The consensus validity predicate, as pure functions: decides whether this node may send PREPARE for a value.
 //!
-//! A dishonest value that a node can detect costs a round; docs/decisions/0004-what-makes-a-value-valid.md lists those that a node
-//! cannot detect. An honest leader whose beacon node sees another head costs no round. A value that cannot be judged yet is neither
-//! accepted nor refused: the round's timeout bounds the wait.
+//! A dishonest value that a node can detect costs a round; docs/decisions/0004-what-makes-a-value-valid.md lists those that a node cannot
+//! detect. An honest leader whose beacon node sees a different head costs no round. A value that cannot be validated yet is neither
+//! accepted nor rejected, and the round timeout bounds the wait.
 
 mod aggregation;
 mod block;
@@ -17,12 +17,12 @@ use crate::{AttesterDatum, BlockStatus, Content, Duty, DutyKind, Reason, Validat
 pub(crate) use aggregation::{AggregatorView, ContributionView, aggregator, contributions};
 pub(crate) use block::{Alternative, OwnBlock, ProposerView, proposer};
 
-/// The outcome of judging a value.
+/// The result of validating a consensus value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Validity {
     /// The value is valid. The ledger may still refuse it.
     Accept,
-    /// This node does not know enough yet.
+    /// This node does not have enough information to validate the value yet.
     Wait(Reason),
     /// The value is not valid: this node sends no PREPARE for it.
     Refuse(Reason),
@@ -73,26 +73,27 @@ pub(crate) fn decision(
     }
 }
 
-/// What this node knows when it judges attestation data.
+/// The local state against which proposed attestation data is validated.
 pub(crate) struct AttesterView<'a> {
     pub(crate) spec: &'a Spec,
     pub(crate) slot: Slot,
-    /// The validators on duty according to the local beacon node; none while unknown.
+    /// The validators on duty according to the local beacon node, or `None` if not known yet.
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
     /// The attestation data from the local beacon node.
     pub(crate) own: Option<&'a AttestationData>,
-    /// The local beacon node's status of the proposed head block; none until the beacon node has responded.
+    /// The status of the proposed head block in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) head: Option<BlockStatus>,
-    /// The checkpoint that the proposed head descends from, if the local beacon node has that block on another branch than its own head.
+    /// The checkpoint that the proposed head descends from, if the local beacon node has that block on a different branch from its own
+    /// head.
     pub(crate) checkpoint_of_head: Option<Root>,
-    /// Whether the proposed target may differ from the own one, because the local beacon nodes have verified it as their head.
+    /// Whether the proposed target may differ from the local one, because the local beacon nodes have verified it as their head.
     pub(crate) is_target_tolerated: bool,
-    /// Whether the weaker rules hold, which takes at least f + 1 rounds. Validators may then be left out, and any head is accepted that
-    /// the local beacon node does not know to be unverified.
+    /// Whether the weaker validation rules apply, which takes at least f + 1 rounds. Validators may then be omitted, and any head is
+    /// accepted unless the local beacon node knows it to be unverified.
     pub(crate) is_late: bool,
 }
 
-/// Judges attestation data for a slot.
+/// Validates the attestation data proposed for a slot.
 pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterView<'_>) -> Validity {
     let Some(first) = set.values().next() else { return Validity::Refuse(Reason::WrongKindOfValue) };
     if let Err(reason) = check_without_chain(set, &first.data, view.slot, view.spec) {
@@ -115,9 +116,9 @@ pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterV
     }
 }
 
-/// Heads may differ. But an attestation to a block that does not exist is lost, and a validator attests only once an epoch. A block
-/// that the local beacon node knows to be unverified is not accepted in any round: otherwise one execution client could decide for the
-/// whole cluster.
+/// Validates the proposed head, which may differ from the local one. The block has to exist: otherwise the attestation is lost, and a
+/// validator attests only once an epoch. A block that the local beacon node knows to be unverified is not accepted in any round, or else
+/// one execution client could decide for the whole cluster.
 fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_own = data.beacon_block_root == own.beacon_block_root && data.target == own.target;
     if is_own || data.beacon_block_root == data.target.root {
@@ -138,9 +139,9 @@ fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) 
     }
 }
 
-/// From Gloas on, the index states whether the head block's payload was present. For a block of the attestation's own slot the payload
-/// cannot be present yet, and the network rejects an attestation that claims so. Honest nodes may see the payload of an older block at
-/// different moments.
+/// Validates the attestation's index, which from Gloas on states whether the head block's payload was present. The payload of a block from
+/// the attestation's own slot cannot be present yet, and the network rejects an attestation that claims it is. Honest nodes may see an
+/// older block's payload at different times.
 fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_same_block = data.beacon_block_root == own.beacon_block_root;
     if is_same_block && data.index != own.index && !view.is_late {
@@ -195,19 +196,19 @@ fn check_membership(
     Ok(())
 }
 
-/// What this node knows when it judges payload attestations.
+/// The local state against which proposed payload attestations are validated.
 pub(crate) struct PayloadVoteView<'a> {
     pub(crate) slot: Slot,
-    /// The members of the committee according to the local beacon node; none while unknown.
+    /// The payload committee's members according to the local beacon node, or `None` if not known yet.
     pub(crate) members: Option<&'a BTreeMap<GroupKey, ValidatorIndex>>,
     /// The payload attestation data from the local beacon node.
     pub(crate) own: Option<&'a PayloadAttestationData>,
-    /// Whether the weaker rules hold, which takes at least f + 1 rounds. Members may then be left out, and the value may differ from
-    /// the local view of the payload, which can have reached other nodes but not this one.
+    /// Whether the weaker validation rules apply, which takes at least f + 1 rounds. Members may then be omitted, and the value may differ
+    /// from the local view of the payload, which may have reached other nodes but not this one.
     pub(crate) is_late: bool,
 }
 
-/// Judges the payload attestations for a slot. They are not slashable, so a wrong one costs only its reward.
+/// Validates the payload attestations proposed for a slot. They are not slashable, so a wrong one only loses its reward.
 pub(crate) fn payload_votes(
     votes: &BTreeMap<GroupKey, PayloadAttestationData>,
     view: &PayloadVoteView<'_>,

@@ -1,4 +1,4 @@
-//! What the cluster agrees on.
+//! The values that the cluster agrees on in consensus, and the messages that carry them.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -14,21 +14,21 @@ use qbft::Hash;
 use crate::Signed;
 use crate::priority::CommonPriorities;
 
-/// A consensus value: its content, and its hash as the wire defines it.
+/// A consensus value: its content, its encoding, and its hash as defined by the wire protocol.
 ///
-/// The maker of a value (the wire when it decodes, the node when it has fetched) guarantees that hash, bytes and content
-/// belong together. The engine never hashes.
+/// Whoever creates a value (`wire` when decoding, the node after a fetch) guarantees that the hash, bytes and content match. The engine
+/// never hashes.
 #[derive(Clone, Debug)]
 pub struct Value {
-    /// The hash the consensus messages name.
+    /// The hash by which consensus messages refer to this value.
     pub hash: Hash,
-    /// What it means.
+    /// The decoded value.
     pub content: Content,
-    /// Its encoding, sent to peers as it is; the engine never reads it.
+    /// The encoded value, which is sent to peers unchanged. The engine never reads it.
     pub bytes: Arc<[u8]>,
 }
 
-/// The meaning of a consensus value.
+/// The decoded content of a consensus value, by kind of duty.
 #[derive(Clone, Debug)]
 pub enum Content {
     /// Attestation data for each validator of the cluster that attests in the slot.
@@ -37,17 +37,17 @@ pub enum Content {
     Proposer {
         /// The proposing validator.
         key: GroupKey,
-        /// Its block, not yet signed.
+        /// The unsigned block.
         proposal: Arc<Proposal>,
     },
-    /// The aggregate of its committee for each validator of the cluster that aggregates in the slot.
+    /// The committee's aggregate attestation for each of the cluster's validators that aggregates in the slot.
     Aggregator(AggregateSet),
     /// The contributions for each validator of the cluster that aggregates sync messages in the slot, by ascending
     /// subcommittee.
     SyncContribution(ContributionSet),
     /// The payload attestation data for each validator of the cluster in the payload timeliness committee.
     PayloadAttestation(PayloadAttestationSet),
-    /// What the peers' priorities have in common.
+    /// The result of priority negotiation: the priorities that the peers have in common.
     Priorities(Arc<CommonPriorities>),
 }
 
@@ -60,7 +60,7 @@ impl Content {
         }
     }
 
-    /// How many validators it is for.
+    /// Returns the number of validators that this value covers.
     pub fn validators(&self) -> usize {
         match self {
             Content::Attester(set) => set.len(),
@@ -81,7 +81,7 @@ impl Content {
         }
     }
 
-    /// How many signatures each node makes for it.
+    /// Returns the number of signatures that each node creates for this value.
     pub(crate) fn signatures(&self) -> usize {
         match self {
             Content::SyncContribution(set) => set.values().map(Vec::len).sum(),
@@ -121,7 +121,7 @@ pub type ContributionSet = Arc<BTreeMap<GroupKey, Vec<SyncCommitteeContribution>
 /// Payload attestation data by validator. Cheap to clone.
 pub type PayloadAttestationSet = Arc<BTreeMap<GroupKey, PayloadAttestationData>>;
 
-/// Attestation data by validator. Cheap to clone: a value is passed on with every message that names it.
+/// Attestation data by validator. Cheap to clone, because a value is passed along with every message that refers to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttesterSet(Arc<BTreeMap<GroupKey, AttesterDatum>>);
 
@@ -145,23 +145,23 @@ impl FromIterator<(GroupKey, AttesterDatum)> for AttesterSet {
     }
 }
 
-/// What one validator attests to, and as which committee member.
+/// One validator's attestation data and committee position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttesterDatum {
     /// The data to sign.
     pub data: AttestationData,
-    /// The validator's place in the slot's committees; `pubkey` is the group key.
+    /// The validator's position in the slot's committees. `pubkey` is the group key.
     pub duty: AttesterDuty,
 }
 
 /// A verified consensus message, with the values that came with it.
 #[derive(Clone, Debug)]
 pub struct ConsensusMessage {
-    /// The instance it belongs to.
+    /// The duty, which identifies the consensus instance.
     pub duty: crate::Duty,
     /// The message itself.
     pub message: qbft::Message,
-    /// Values whose hashes are in the message or its justification: all of them if it came in Charon's encoding.
+    /// The attached values for the hashes in the message or its justification. In Charon's encoding, all of them are attached.
     pub values: Vec<Value>,
 }
 
@@ -177,7 +177,7 @@ mod tests {
     const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
     const PROOF: SignatureBytes = SignatureBytes([2; 96]);
 
-    /// Checks that the content asks its one validator for the first, and nobody for anything else.
+    /// Asserts that the content requires its one validator to sign `right`, and requires nothing else of any validator.
     fn requires_only(content: &Content, right: &Signed, wrong: &Signed) {
         assert!(content.requires(&KEY, right), "{content:?}");
         assert!(!content.requires(&KEY, wrong), "{content:?}");

@@ -1,5 +1,5 @@
-//! The two waits that keep a running node from attesting, and what else they hold back. The engine's gate acts on them, and the
-//! simulator's lives run them without an engine.
+//! The two mechanisms that keep a running node from attesting, the brake and the doppelganger check, and the other duties that they hold
+//! back. The engine's gate acts on them, and the simulator also runs them without an engine.
 
 pub use crate::brake::Brake;
 pub use crate::doppelganger::DoppelgangerCheck;
@@ -7,8 +7,8 @@ use crate::doppelganger::is_sign_of_life;
 pub use crate::window::Window;
 use crate::{DutyKind, Reason};
 
-/// Why signatures of this kind are held back, although they cannot be slashed. The brake holds back the same kinds as the doppelganger
-/// check: with their help the cluster would look alive, and a restored peer would wait for a quiet epoch that never comes.
+/// Returns why non-slashable signatures of this kind are held back, if they are. The brake holds back the same kinds as the doppelganger
+/// check: they would make the cluster look live, and a restored peer would wait forever for a quiet epoch.
 pub fn holds_back(brake: &Brake, check: Option<&DoppelgangerCheck>, kind: DutyKind) -> Option<Reason> {
     if !is_sign_of_life(kind) {
         return None;

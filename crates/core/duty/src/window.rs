@@ -1,4 +1,4 @@
-//! When a duty begins, when it is due, and when it is over.
+//! The timing of duties: when each one starts, is due, and expires.
 
 use eth::{Slot, Spec};
 use qbft::Time;
@@ -8,14 +8,14 @@ use crate::{Duty, DutyKind};
 /// How many epochs ahead selection proofs, exits, proposer preferences and authorizations for builders are accepted.
 const EPOCHS_AHEAD: u64 = 2;
 
-/// The time windows of duties on one chain.
+/// Computes slot times, and the due times and deadlines of duties, for one chain.
 #[derive(Clone, Debug)]
 pub struct Window {
     spec: Spec,
 }
 
 impl Window {
-    /// The times of a chain with these constants.
+    /// Creates the timing rules for the chain with this spec.
     pub fn new(spec: Spec) -> Window {
         Window { spec }
     }
@@ -24,17 +24,17 @@ impl Window {
         &self.spec
     }
 
-    /// The beginning of the slot.
+    /// Returns the slot's start time.
     pub(crate) fn slot_start(&self, slot: Slot) -> Time {
         Time(self.spec.slot_start_ns(slot))
     }
 
-    /// The slot of that moment; slot 0 before genesis.
+    /// Returns the slot that contains `now`, or slot 0 before genesis.
     pub(crate) fn slot_at(&self, now: Time) -> Slot {
         self.spec.slot_at_ns(now.0)
     }
 
-    /// When the slot of that moment began; before genesis, when it would have.
+    /// Returns the start time of the slot that contains `now`. Before genesis, slot boundaries are extrapolated backwards.
     pub(crate) fn began(&self, now: Time) -> Time {
         after(now, -now.0.rem_euclid(self.slot_ns().max(1)))
     }
@@ -79,15 +79,15 @@ impl Window {
         after(after(self.slot_start(duty.slot), duration), slot_ns / 12)
     }
 
-    /// When a validator client's request for the duty is refused if it is still waiting.
+    /// Returns when a validator client's pending request for the duty times out.
     ///
-    /// An attestation stays useful for an epoch, but a client gives up long before. The client can repeat its request.
+    /// An attestation stays useful for an epoch, but a client gives up long before. The client can retry its request.
     pub(crate) fn respond_by(&self, duty: Duty) -> Time {
         self.deadline(duty).min(self.slot_start(Slot(duty.slot.0.saturating_add(2))))
     }
 
-    /// When the outcome of the duty is reported. That is its deadline, except for selection proofs, which are kept longer than they are
-    /// of use.
+    /// Returns when the duty's outcome is reported. This is its deadline, except for selection proofs, which are kept for longer than they
+    /// are useful.
     pub(crate) fn reported_at(&self, duty: Duty) -> Time {
         match duty.kind {
             DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
@@ -97,10 +97,11 @@ impl Window {
         }
     }
 
-    /// When a request for complete selection proofs gets those that are available. `needed_for` is the earliest duty that needs one.
+    /// Returns when a pending request for selection proofs is completed with whichever proofs are available. `needed_for` is the earliest
+    /// duty that needs one.
     ///
-    /// Clients give up after a slot. If the proofs are needed in the current slot, clients wait only until aggregation is due, and some
-    /// of them then skip the aggregation.
+    /// Clients give up after a slot. If the proofs are needed in the current slot, clients wait only until aggregation is due, and some of
+    /// them then skip the aggregation.
     pub(crate) fn selections_by(&self, now: Time, needed_for: Option<Duty>) -> Time {
         let timeout = after(now, self.slot_ns() / 4 * 3);
         let Some(duty) = needed_for else { return timeout };
@@ -109,13 +110,13 @@ impl Window {
         timeout.min(needed.max(after(now, margin)))
     }
 
-    /// Whether state may be kept for the duty: not too far ahead and not over.
+    /// Whether state may be kept for the duty: it is neither too far ahead nor expired.
     pub(crate) fn admits(&self, duty: Duty, now: Time) -> bool {
         !self.is_ahead(duty, now) && now < self.deadline(duty)
     }
 
-    /// Whether the duty is further ahead than a slot, or than two epochs where validator clients plan so far
-    /// (docs/protocol/wire.md 3.3).
+    /// Whether the duty is too far in the future to accept (docs/protocol/wire.md 3.3). The limit is one slot, two slots for a RANDAO
+    /// reveal, and two epochs for duties that validator clients sign that far ahead.
     pub(crate) fn is_ahead(&self, duty: Duty, now: Time) -> bool {
         let current = self.slot_at(now);
         match duty.kind {
@@ -133,12 +134,12 @@ impl Window {
     }
 }
 
-/// That long after the moment; the end of time for slots beyond it.
+/// Returns `time` plus `duration_ns`, saturating on overflow.
 fn after(time: Time, duration_ns: i64) -> Time {
     Time(time.0.saturating_add(duration_ns))
 }
 
-/// The time from one moment to another, or zero if that is not later.
+/// Returns the duration from `from` to `to`, or zero if `to` is not later.
 pub(crate) fn time_between(from: Time, to: Time) -> std::time::Duration {
     std::time::Duration::from_nanos(to.0.saturating_sub(from.0).max(0).unsigned_abs())
 }

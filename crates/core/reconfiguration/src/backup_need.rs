@@ -1,14 +1,14 @@
-//! Why an operator has to make a new backup.
+//! The reasons why an operator has to make a new backup.
 
 /// Why a backup is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupNeed {
-    /// The node has none.
+    /// The node has no backup.
     NoBackup,
-    /// A ceremony has made key shares that no backup has.
+    /// A ceremony has created key shares that are not in any backup.
     NewShares,
-    /// The last backup has a former lock.
+    /// The last backup contains a previous cluster lock.
     NewLock,
-    /// The last backup is of a release whose backups do not outlast a change.
+    /// The last backup was made by an older release and has no recovery key, so it does not survive a change to the cluster.
     NoRecoveryKey,
 }

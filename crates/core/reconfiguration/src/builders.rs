@@ -1,7 +1,7 @@
-//! How a node keeps up with its cluster's list of builders.
+//! Keeps a node's copy of the cluster's builder list up to date.
 //!
-//! An approved suggestion sets the list of builders. But suggestions expire. So a node can miss the list if the node is new, was restored,
-//! or was offline for a long time. Therefore every node reports its list to its peers, and adopts a newer list on which enough peers agree.
+//! An approved suggestion sets the builder list. But suggestions expire, so a node can miss the list if it is new, was restored, or was
+//! offline for a long time. Therefore every node reports its list to its peers, and adopts a newer list on which enough peers agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 /// The domain separator of the hash in a builder report.
 const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 
-/// What a node tells its peers about its builders.
+/// A node's builder configuration, as reported to its peers so that they can catch up or detect a mismatch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuilderReport {
-    /// The cluster's list, as the node has it.
+    /// The reporting node's copy of the cluster's builder list.
     list: BuilderList,
     /// A hash of the authentication data for all builders of this node. It covers the cluster's builders and the locally configured ones.
     /// Builder URLs can contain passwords, so peers compare only this hash.
@@ -36,7 +36,7 @@ impl BuilderReport {
     }
 }
 
-/// The latest report of each peer.
+/// The latest builder report from each peer.
 #[derive(Debug, Default)]
 pub struct PeerReports {
     /// Each peer's builders. The value is `None` if the peer's release is too old to support lists of builders.

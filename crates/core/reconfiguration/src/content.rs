@@ -1,4 +1,4 @@
-//! The changes of a cluster that an operator can suggest to the other operators.
+//! The cluster changes that an operator can suggest to the other operators.
 //!
 //! Each operator sees a suggested change on screen before approving it. A change has no free text, so its author cannot fake parts of that
 //! screen.
@@ -17,22 +17,22 @@ use crate::limits::{
 };
 use crate::rejection::Rejection;
 
-/// A change of a cluster. Validators and operators are named by their positions in the lock, from 0.
+/// A change to a cluster that an operator can suggest. Validators and operators are identified by their zero-based positions in the lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Content {
-    /// New fee recipients or gas limits.
+    /// Sets new fee recipients or gas limits.
     Fees {
         /// The timestamp of the new validator registrations, in Unix seconds. A validator's latest registration takes effect.
         timestamp: u64,
-        /// The new values.
+        /// The new fee recipients and gas limits, each with the validators that it applies to.
         groups: Vec<FeeGroup>,
     },
-    /// Exits of validators.
+    /// Signs and publishes voluntary exits.
     Exit {
         /// The epoch in the exit messages. All operators must sign the same message.
         epoch: Epoch,
-        /// The validators.
+        /// The validators to exit.
         validators: Vec<Exiting>,
     },
     /// Exits that are signed but not published. The signatures are encrypted for the author. The author combines them, and keeps the
@@ -40,31 +40,31 @@ pub enum Content {
     ExitFiles {
         /// The epoch in the exit messages. All operators must sign the same message.
         epoch: Epoch,
-        /// The validators.
+        /// The validators to sign exits for.
         validators: Vec<Exiting>,
-        /// The public key for which the signatures are encrypted.
+        /// The public key to which the signatures are encrypted.
         recipient: String,
     },
     /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
     /// Validators sign nothing for this change, so each operator releases zero partial signatures.
     Builders(BuilderList),
-    /// More validators.
+    /// Adds validators.
     Validators(Vec<NewValidators>),
     /// Resharing: new key shares for the same operators.
     NewShares,
-    /// A newcomer in the place of an operator.
+    /// Replaces an operator with a new one.
     ReplaceOperator {
-        /// The operator that leaves.
+        /// The departing operator's position in the lock.
         leaving: u8,
-        /// The operator that joins.
+        /// The joining operator.
         joining: Newcomer,
     },
-    /// More operators.
+    /// Adds operators.
     AddOperators(Vec<Newcomer>),
-    /// Fewer operators.
+    /// Removes operators.
     RemoveOperators {
-        /// The operators that leave.
+        /// The departing operators' positions in the lock.
         leaving: Vec<u8>,
         /// The operators that leave the cluster but still take part in the ceremony. They are needed when the remaining operators hold too
         /// few key shares.
@@ -86,7 +86,7 @@ pub struct FeeGroup {
     pub validators: Vec<u32>,
 }
 
-/// A validator that exits.
+/// A validator named in a suggested exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Exiting {
@@ -108,7 +108,7 @@ pub struct NewValidators {
     pub withdrawal: Address,
 }
 
-/// An operator that joins.
+/// An operator that is joining the cluster: its node's identity and addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Newcomer {
@@ -119,7 +119,7 @@ pub struct Newcomer {
 }
 
 impl Newcomer {
-    /// Checks the newcomer's addresses and ENR, and returns the parsed ENR.
+    /// Checks the joining operator's addresses and ENR, and returns the parsed ENR.
     ///
     /// # Errors
     /// The ENR is invalid, there are too many addresses, or an address is too long or has a forbidden character.
@@ -175,7 +175,7 @@ impl Content {
         }
     }
 
-    /// Returns the registrations that a change of fees signs.
+    /// Returns the validator registrations to sign for a fee change.
     pub fn registrations(&self, lock: &Lock) -> Vec<ValidatorRegistration> {
         let Content::Fees { timestamp, groups } = self else { return Vec::new() };
         let mut registrations = Vec::new();
@@ -231,7 +231,7 @@ impl Content {
         validators.iter().filter_map(exit).collect()
     }
 
-    /// Returns the operators that join, with their positions in the ceremony.
+    /// Returns the joining operators, with their positions in the ceremony.
     pub fn newcomers(&self, lock: &Lock) -> Vec<(PeerIndex, &Newcomer)> {
         match self {
             Content::ReplaceOperator { leaving, joining } => vec![(PeerIndex(*leaving), joining)],
@@ -256,7 +256,7 @@ impl Content {
     /// Returns the change that the key ceremony has to make, or `None` if no ceremony is needed.
     ///
     /// # Errors
-    /// The change adds too many validators or operators, or a newcomer is invalid.
+    /// The change adds too many validators or operators, or a joining operator is invalid.
     pub fn ceremony(&self) -> Result<Option<dkg::Change>, Rejection> {
         let peers = |operators: &[u8]| operators.iter().copied().map(PeerIndex).collect();
         Ok(Some(match self {

@@ -1,4 +1,4 @@
-//! One suggestion, the operators' statements about it, and the state that follows from them.
+//! One suggestion, the operators' signed messages about it, and the state derived from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,41 +11,41 @@ use crate::message::{Body, Id, Kind, SignedMessage, Suggestion};
 /// The state of a suggestion at this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// The suggestion waits for approvals.
+    /// The suggestion is waiting for approvals.
     Open,
-    /// Enough operators have approved, and the nodes are carrying out the change.
+    /// Enough operators have approved, and the nodes are applying the change.
     Agreed,
-    /// The change has been carried out. If it produced a new lock, the nodes may not have switched to that lock yet.
+    /// The change has been applied. If it produced a new lock, the nodes may not have switched to that lock yet.
     Done,
     /// The author has withdrawn the suggestion.
     Withdrawn,
     /// Too many operators have declined.
     Declined,
-    /// Too many nodes could not carry out the change.
+    /// Too many nodes failed to apply the change.
     Failed,
     /// The suggestion has expired.
     Expired,
-    /// Another change has taken effect, and so this one cannot.
+    /// Another change took effect first, so this one no longer can.
     Overtaken,
 }
 
-/// A suggestion with all statements about it.
+/// A suggestion, with all the operators' signed messages about it.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// The suggestion's ID.
     pub id: Id,
     /// The operator that made the suggestion.
     pub author: PeerIndex,
-    /// The suggested change and its times.
+    /// The suggested change, with its creation and expiry times.
     pub suggestion: Suggestion,
     /// The operators that have to approve the suggestion.
     pub needed: Needed,
     pub(crate) messages: BTreeMap<(Kind, PeerIndex), SignedMessage>,
-    /// How many matching reports prove that the change has made a new lock.
+    /// How many matching operator reports are needed to prove that the change produced a new lock.
     pub(crate) reports_needed: usize,
     /// Whether this node's operator approved the suggestion on this machine. A signed approval that arrives from a peer does not count.
     pub(crate) has_consent: bool,
-    /// Whether this node has carried out the change.
+    /// Whether this node has applied the change.
     pub(crate) is_finished: bool,
     /// Whether this node has found that the change can no longer take effect.
     pub(crate) is_overtaken: bool,
@@ -60,17 +60,17 @@ impl Entry {
         &self.suggestion.content
     }
 
-    /// Returns the suggestion and all statements about it. Another board can add them in the returned order.
+    /// Returns the suggestion and all signed messages about it, in an order in which another pool can add them.
     pub fn messages(&self) -> impl Iterator<Item = &SignedMessage> {
         self.messages.values()
     }
 
-    /// Returns the operators that have made a statement of this kind.
+    /// Returns the operators that have signed a message of this kind.
     pub fn said(&self, kind: Kind) -> BTreeSet<PeerIndex> {
         self.of_kind(kind).map(|(operator, _)| operator).collect()
     }
 
-    /// Returns the operators that will not carry out the change. Each has either declined it, or reported a failure.
+    /// Returns the operators that will not apply the change, because they declined it or reported a failure.
     pub fn against(&self) -> BTreeSet<PeerIndex> {
         &self.said(Kind::Decline) | &self.said(Kind::Failure)
     }
@@ -80,7 +80,7 @@ impl Entry {
         &self.said(Kind::Approval) - &self.against()
     }
 
-    /// Returns the operators that have not answered.
+    /// Returns the required operators that have not yet approved, declined or reported a failure.
     pub fn missing(&self) -> BTreeSet<PeerIndex> {
         let responded = &self.approved() | &self.against();
         &self.needed.operators - &responded

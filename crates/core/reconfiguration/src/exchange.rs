@@ -1,7 +1,7 @@
-//! How nodes exchange statements. A node sends each peer a *question* that lists the node's statements. The peer answers with the
-//! statements that are missing from the list.
+//! Syncs suggestion pools between nodes. A node sends each peer a *query* that lists the signed messages it has. The peer responds with the
+//! messages that are missing from the list.
 //!
-//! The exchange needs no retries or acknowledgements. A node that was offline for days catches up with its next questions.
+//! The exchange needs no retries or acknowledgements. A node that was offline for days catches up with its next queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,27 +15,27 @@ use crate::limits::{MESSAGE_BYTES, PER_AUTHOR, RESPONSE_MESSAGES};
 use crate::message::{Id, Kind, SignedMessage};
 use crate::pool::SuggestionPool;
 
-/// Asks a peer for missing statements. The question lists the statements that the sender already has. A statement is identified by its
+/// A request to a peer for missing signed messages, which lists the ones that the sender already has. A message is identified by its
 /// suggestion, kind and operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Query {
     lock: Root,
-    /// The statements that the asking node already has. For each suggestion and kind of statement, the map lists the authors.
+    /// The messages that the querying node already has: for each suggestion and message kind, the operators that signed one.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Whether the asking node understands [`Content::ExitFiles`] suggestions. Releases up to 0.3.0 discard such suggestions, so a peer
+    /// Whether the querying node understands [`Content::ExitFiles`] suggestions. Releases up to 0.3.0 discard such suggestions, so a peer
     /// sends them only if this flag is set.
     #[serde(default)]
     knows_exit_files: bool,
-    /// Whether the asking node understands suggestions about builders. Release 0.4.0 and earlier releases do not.
+    /// Whether the querying node understands suggestions about builders. Releases up to 0.4.0 do not.
     #[serde(default)]
     knows_builders: bool,
-    /// The builders of the asking node.
+    /// The querying node's builder report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub builders: Option<BuilderReport>,
 }
 
 impl Query {
-    /// Creates a question that lists the statements on this board.
+    /// Creates a query that lists the messages in `pool`.
     pub fn of(pool: &SuggestionPool) -> Query {
         let list_messages = |entry: &Entry| {
             let mut operators_by_kind: BTreeMap<Kind, BTreeSet<u8>> = BTreeMap::new();
@@ -53,9 +53,9 @@ impl Query {
         }
     }
 
-    /// Whether `self` lists a statement that `other` does not.
+    /// Whether `self` lists a message that `other` does not.
     ///
-    /// Always false if the two questions are for different locks.
+    /// Always false if the two queries are for different locks.
     pub fn has_more_than(&self, other: &Query) -> bool {
         if self.lock != other.lock {
             return false;
@@ -70,8 +70,8 @@ impl Query {
         false
     }
 
-    /// Returns the statements from `pool` that the asking node lacks, up to the size limit of one answer. The asking node can add them to
-    /// its own board in the returned order.
+    /// Returns the messages in `pool` that the querying node is missing, up to the size limit of one response. That node can add them to
+    /// its own pool in the returned order.
     pub fn response<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a SignedMessage> {
         if self.lock != pool.lock().lock_hash {
             return Vec::new();
@@ -83,12 +83,12 @@ impl Query {
                 if self.has_message(entry.id, *kind, operator.0) {
                     continue;
                 }
-                // Stop once the answer reaches `MESSAGE_BYTES`. No single statement exceeds that size, so the answer stays below
-                // `2 * STATEMENT_BYTES`.
+                // Stop once the response reaches `MESSAGE_BYTES`. No single message exceeds that size, so the response stays below `2 *
+                // MESSAGE_BYTES`.
                 if response.len() >= RESPONSE_MESSAGES || bytes >= MESSAGE_BYTES {
                     return response;
                 }
-                // The extra byte allows for a separator between statements.
+                // The extra byte allows for a separator between messages.
                 bytes += message.to_json().len() + 1;
                 response.push(message);
             }
@@ -96,10 +96,10 @@ impl Query {
         response
     }
 
-    /// Returns the suggestions to put in the answer, most important first. Leaves out suggestions that the asking node would reject.
+    /// Returns the suggestions to put in the response, most important first. Leaves out suggestions that the querying node would reject.
     ///
-    /// Suggestions that the asking node already knows come before new ones. Within each group, those with more approvals come first. So if
-    /// the answer is too large, a faulty author's unapproved suggestions are the first to be cut.
+    /// Suggestions that the querying node already knows come before new ones. Within each group, those with more approvals come first. So
+    /// if the response is too large, a faulty author's unapproved suggestions are the first to be cut.
     fn entries_by_priority<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a Entry> {
         let is_new_to_requester = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();
@@ -111,7 +111,7 @@ impl Query {
         entries
     }
 
-    /// Whether the asking node's release understands this kind of suggestion.
+    /// Whether the querying node's release understands this kind of suggestion.
     fn understands(&self, entry: &Entry) -> bool {
         match entry.content() {
             Content::ExitFiles { .. } => self.knows_exit_files,
@@ -120,7 +120,7 @@ impl Query {
         }
     }
 
-    /// Returns the authors from which the asking node accepts no more suggestions. The limit is `PER_AUTHOR` suggestions per author.
+    /// Returns the authors from which the querying node accepts no more suggestions. The limit is `PER_AUTHOR` suggestions per author.
     fn authors_at_their_limit(&self) -> Vec<u8> {
         let mut suggestions_by_author: BTreeMap<u8, usize> = BTreeMap::new();
         for signers_by_kind in self.has.values() {
@@ -133,7 +133,7 @@ impl Query {
         suggestions_by_author.into_keys().collect()
     }
 
-    /// Whether the asking node already has this operator's statement of this kind about the suggestion `id`.
+    /// Whether the querying node already has this operator's message of this kind about the suggestion `id`.
     fn has_message(&self, id: Id, kind: Kind, operator: u8) -> bool {
         self.has
             .get(&id)

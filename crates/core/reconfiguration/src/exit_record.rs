@@ -1,4 +1,4 @@
-//! Records who has received signatures of exits. Such a signature stays valid even after the key shares are replaced. So this record never
+//! Records who has received exit signatures. Such a signature stays valid even after the key shares are replaced, so this record never
 //! forgets a recipient.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Entry, Kind};
 
-/// A party that holds signatures of exits.
+/// Who holds signatures of voluntary exits: an operator, a file, or the cluster's other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Holder {
@@ -90,13 +90,13 @@ impl ExitRecord {
         recorded.filter(|&(_, &recorded_index)| recorded_index == index).map(|(key, _)| *key).collect()
     }
 
-    /// Describes who holds signatures of exits, in sentences such as "operator 1 has exit files of 3 validators". A validator is counted
-    /// only if `is_selected` returns true for it.
+    /// Describes who holds exit signatures, in sentences such as "operator 1 has exit files of 3 validators". A validator is counted only
+    /// if `is_selected` returns true for it.
     ///
-    /// All former operators share one sentence. So the number of sentences does not grow with each change of operators.
+    /// All departed operators share one sentence, so the number of sentences does not grow with each change of operators.
     pub fn in_words(&self, lock: &Lock, is_selected: impl Fn(&GroupKey) -> bool) -> Vec<String> {
-        // Group the holders by their sentence, which is the same for all former operators. A sentence also includes a count of validators.
-        // That count must not split a group, so it is 0 in the map's keys.
+        // Group the holders by their sentence, which is the same for all departed operators. A sentence also includes a count of
+        // validators. That count must not split a group, so it is 0 in the map's keys.
         let mut groups: BTreeMap<String, (Holder, BTreeSet<GroupKey>)> = BTreeMap::new();
         for (holder, validators) in &self.0 {
             let selected: Vec<GroupKey> = validators.keys().copied().filter(&is_selected).collect();
@@ -115,7 +115,7 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns the party that might hold signed exit messages because of this suggestion. Returns `None` if there is nothing to record yet.
+    /// Returns who might hold signed exit messages because of this suggestion. Returns `None` if there is nothing to record yet.
     ///
     /// Exits that are published go to the whole cluster. Exits that are kept as files go to the suggestion's author.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
@@ -158,7 +158,7 @@ impl Holder {
         }
     }
 
-    /// Tells the operator which exit signatures this party holds, and warns of the risk.
+    /// Returns a sentence for the operator that states which exit signatures this holder has, and warns of the risk.
     fn sentence(self, lock: &Lock, validator_count: usize) -> String {
         let validators = count(validator_count, "validator");
         match self {

@@ -1,4 +1,4 @@
-//! What holds in a cluster now, and whether a suggested change can still do what its approval shows.
+//! The cluster settings currently in effect, used to detect suggestions that can no longer do what the operators approved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,8 @@ use eth::ValidatorRegistration;
 
 use crate::content::Content;
 
-/// What a node knows of the things that suggestions change. What it does not know is left empty, and overtakes nothing.
+/// The current registrations, builder list and exits, as far as this node knows them. Anything unknown is left empty, and supersedes no
+/// suggestion.
 #[derive(Clone, Debug, Default)]
 pub struct InEffect {
     /// Each validator's latest registration.
@@ -20,13 +21,13 @@ pub struct InEffect {
 }
 
 impl InEffect {
-    /// Whether the change can no longer have the effect that it names.
+    /// Whether the change has been superseded, so that it can no longer have its stated effect.
     pub(crate) fn overtakes(&self, content: &Content, lock: &Lock) -> bool {
         match content {
             Content::Fees { .. } => self.overtakes_registrations(&content.registrations(lock)),
             Content::Builders(list) => *list < self.builders,
             Content::Exit { .. } => content.exits(lock).iter().all(|(key, _)| self.leaving.contains(key)),
-            // Only a new lock ends these, which the board knows by itself.
+            // Only a new lock supersedes these, and the pool detects that itself.
             Content::ExitFiles { .. }
             | Content::Validators(_)
             | Content::NewShares
@@ -36,7 +37,8 @@ impl InEffect {
         }
     }
 
-    /// One validator that would keep other values is enough. Otherwise the change would count as done while some fees go elsewhere.
+    /// Whether the suggested registrations have been superseded. One validator that would keep different values is enough: otherwise the
+    /// change would count as done while some fees go elsewhere.
     fn overtakes_registrations(&self, suggested: &[ValidatorRegistration]) -> bool {
         let mut outdated = 0;
         for new in suggested {

@@ -1,17 +1,17 @@
 //! Handles changes to the fees, validators, key shares or operators of a running cluster. One operator suggests a change, the others
-//! approve it, and the nodes carry it out (docs/protocol/changes.md).
+//! approve it, and the nodes apply it (docs/protocol/changes.md).
 //!
-//! The crate also decides what a node does at its start, after a change and after a restore. That code uses three terms:
+//! The crate also decides what a node does at startup, after a change and after a restore. That code uses three terms:
 //!
 //! - The *ledger* is the slashing protection database.
 //! - The *brake* halts signing after a slashing.
-//! - A *parcel* is an encrypted backup of a node's key shares, which the node's peers store.
+//! - A *share bundle* is an encrypted backup of a node's key shares, which the node's peers store.
 //!
 //! ```text
-//!   operator ── suggest, approve, decline ──► Board ◄── Question, statements ──► the boards of the peers
+//!   operator ── suggest, approve, decline ──► SuggestionPool ◄── Query, signed messages ──► the peers' pools
 //!                                               │ enough operators approve, including this node's
 //!                                               ▼
-//!                                   Action: release signatures, or begin a ceremony (`dkg`)
+//!                                   Action: release signatures, or start a ceremony (`dkg`)
 //! ```
 //!
 //! **Never here:** a clock, a file or a connection. The ceremony is in `dkg`, and signing with key shares is in `custody`.

@@ -1,9 +1,9 @@
 //! Decides what a running node does about its locks and key shares (docs/protocol/changes.md, docs/protocol/recovery.md):
 //!
-//! - It makes replaced key shares expire, and switches to the next lock.
+//! - It expires replaced key shares, and switches to the next lock.
 //! - It checks whether restored key shares are still valid.
-//! - It updates the *parcels*: encrypted copies of key shares, stored by the peers.
-//! - It deletes former key shares.
+//! - It updates the *share bundles*: encrypted copies of key shares, stored by the peers.
+//! - It deletes old key shares.
 //! - It stores the state of the *brake*, which halts signing after a slashing.
 //!
 //! ```text
@@ -32,7 +32,7 @@ use crate::node_state::Phase;
 use crate::replacement::SharesTag;
 use crate::switch::{self, MAX_POSTPONEMENTS};
 
-/// The delay before the node tells its operator that peers have other key shares, in milliseconds. The peers must keep reporting those
+/// The delay before the node warns its operator that peers have different key shares, in milliseconds. The peers must keep reporting those
 /// shares for the whole delay.
 const REPLACEMENT_REPORT_DELAY_MS: i64 = 5_000;
 
@@ -43,10 +43,9 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The operators' reports can prove the epoch after which the key shares expire. This field remembers the proven epoch that was last
-    /// sent to the ledger, to avoid sending it twice.
+    /// The key shares' expiry epoch, as proven by the operators' reports, that was last sent to the ledger. Kept to avoid sending it twice.
     sent_proven_expiry: Option<Epoch>,
-    /// The expiry epoch from a recovered lock. This field remembers what was sent to the ledger, so that the same epoch is not sent twice.
+    /// The expiry epoch from a recovered lock that was last sent to the ledger. Kept to avoid sending it twice.
     sent_recovered_expiry: Option<Epoch>,
     /// The epoch in which the node found a next lock with more validators.
     next_lock_found_in: Option<Epoch>,
@@ -59,7 +58,7 @@ pub struct Lifecycle {
     replaced_since: Option<Time>,
     /// The state of the brake that was last sent to the engine.
     brake_sent_to_engine: StoredBrake,
-    /// Whether this lifecycle has told the engine to stop signing attestations and blocks.
+    /// Whether this lifecycle has instructed the engine to stop signing attestations and blocks.
     is_engine_stopped: bool,
     /// The set that was last sent to the engine with [`Action::PassDoubtedPeers`].
     doubted: BTreeSet<PeerIndex>,
@@ -71,14 +70,14 @@ struct Turn {
     slot: Slot,
     /// How many times the node has postponed this restart.
     postponements: usize,
-    /// How often the restart has made way for a proposal.
+    /// How many times the restart has been moved to avoid a block proposal.
     left_to_blocks: usize,
-    /// Whether the node has already asked its peers if they can sign. The node asks once per turn.
+    /// Whether the node has already queried its peers on whether they can sign. It does so once per turn.
     has_requested: bool,
 }
 
 impl Lifecycle {
-    /// Creates the state of a process that has just started with the lock `present`. `is_restored` tells whether the process starts from a
+    /// Creates the state of a process that has just started with the lock `present`. `is_restored` is true if the process starts from a
     /// restored backup.
     pub fn new(me: PeerIndex, present: OwnLock, spec: Spec, is_restored: bool) -> Lifecycle {
         Lifecycle {
@@ -125,11 +124,11 @@ impl Lifecycle {
         self.spec.epoch_of(self.spec.slot_at_ns(facts.now.0))
     }
 
-    /// Tells the ledger to refuse blocks and attestations after the last epoch of the key shares. Otherwise old and new shares could both
-    /// sign in one epoch.
+    /// Makes the ledger refuse blocks and attestations after the last epoch of the key shares. Otherwise old and new shares could both sign
+    /// in one epoch.
     ///
     /// The last epoch has two sources. One is the operators' proof that the shares were replaced. The other is the next cluster lock, if it
-    /// was recovered from a backup or a peer. The ledger is told only when a source gives a new value.
+    /// was recovered from a backup or a peer. The ledger is updated only when a source gives a new value.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.proofs.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -247,8 +246,8 @@ impl Lifecycle {
         }
     }
 
-    /// After a restore, tells the engine which peers to *doubt*. A doubted peer's attestations do not count as evidence for the restored
-    /// key shares.
+    /// After a restore, sends the engine the set of peers to *doubt*. A doubted peer's attestations do not count as evidence for the
+    /// restored key shares.
     ///
     /// The restored shares might have expired since the backup. A peer that has stored an expiry might already attest with newer shares, so
     /// that peer is doubted. But if our own ledger has stored the expiry, the ledger enforces it. Then no peer is doubted.
@@ -420,7 +419,7 @@ impl Lifecycle {
     /// `step.wake`.
     ///
     /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times. If it
-    /// would meet a proposal, it moves to `next_try`.
+    /// would collide with a block proposal, it moves to `next_try`.
     fn poll_turn(
         &self,
         turn: &mut Turn,
@@ -433,7 +432,7 @@ impl Lifecycle {
         if !has_slot_begun {
             return false;
         }
-        // Whether to postpone the restart depends on which peers can sign right now. So ask the peers, once per turn.
+        // Whether to postpone the restart depends on which peers can sign right now. So query the peers, once per turn.
         if !turn.has_requested {
             turn.has_requested = true;
             step.actions.push(Action::QueryPeers);
@@ -530,7 +529,7 @@ fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     facts.disk.next.as_ref()?.last_epoch
 }
 
-/// Returns whether the deadline has come.
+/// Returns whether the deadline has been reached.
 ///
 /// Sets `step.wake` to the deadline if that is still ahead, and to `None` otherwise.
 fn poll_deadline(deadline_ns: i64, facts: &Facts<'_>, step: &mut Step) -> bool {

@@ -1,4 +1,5 @@
-//! What operators say about a change. Each statement is signed by its operator's node, so any peer can pass it on.
+//! The messages in which operators suggest, approve and report on a change. Each is signed by its operator's node, so any peer can forward
+//! it.
 
 use std::fmt;
 
@@ -10,10 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::content::Content;
 
-/// The domain separator of a statement's signature.
+/// The domain separator for message signatures.
 const DOMAIN: &[u8] = b"phalanx change statement 1";
 
-/// Identifies a suggestion: the hash of its lock, author, times and content.
+/// Identifies a suggestion: the hash of its lock, author, creation and expiry times, and content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Id(pub Root);
 
@@ -43,7 +44,7 @@ pub struct Suggestion {
     pub content: Content,
 }
 
-/// What an operator says.
+/// The body of an operator's signed message: a suggestion, or a response to or report about one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Body {
@@ -51,27 +52,27 @@ pub enum Body {
     Suggestion(Suggestion),
     /// The operator approves the suggestion.
     Approval(Id),
-    /// The operator declines for good, which also cancels an earlier approval. A decline by the author withdraws the suggestion.
+    /// The operator declines permanently, which also cancels an earlier approval. A decline by the author withdraws the suggestion.
     Decline(Id),
-    /// The operator's node could not carry out the change.
+    /// The operator's node failed to apply the change.
     Failure(Id),
     /// The operator's node has seen enough approvals, and releases its partial signatures.
     Signatures {
-        /// The suggestion.
+        /// The suggestion that the signatures are for.
         id: Id,
         /// This operator's partial signatures, one for each validator. [`Content::validator_positions`] gives the order of the validators.
         signatures: Vec<SignatureBytes>,
     },
     /// The operator's node has the new lock, signed by all operators.
     Changed {
-        /// The suggestion.
+        /// The suggestion that produced the new lock.
         id: Id,
         /// The last epoch of the old key shares, if the change has made new shares.
         last_epoch: Option<Epoch>,
     },
 }
 
-/// The kinds of [`Body`], in the order in which a board loads statements. An operator makes at most one statement of each kind about a
+/// The kinds of [`Body`], in the order in which a pool loads messages. An operator signs at most one message of each kind about a
 /// suggestion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -85,28 +86,29 @@ pub enum Kind {
     Changed,
 }
 
-/// A signed statement. Its JSON is the same on the wire and on disk.
+/// An operator's signed message about a suggestion. Its JSON is the same on the wire and on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedMessage {
-    /// The hash of the cluster lock that the statement applies to.
+    /// The hash of the cluster lock that the message applies to.
     pub lock: Root,
     /// The signing operator's position in the lock.
     pub operator: u8,
-    /// What the operator states.
+    /// The message's content.
     pub body: Body,
     #[serde(with = "const_hex::serde")]
     signature: Vec<u8>,
 }
 
 impl SignedMessage {
-    /// Signs a statement without checking any rule. Use [`SuggestionPool`](crate::SuggestionPool) to make only the statements that the rules allow.
+    /// Signs a message without checking any rule. Use [`SuggestionPool`](crate::SuggestionPool) to create only the messages that the rules
+    /// allow.
     pub fn sign(lock: Root, operator: PeerIndex, body: Body, key: &NodeKey) -> SignedMessage {
         let unsigned = SignedMessage { lock, operator: operator.0, body, signature: Vec::new() };
         SignedMessage { signature: key.sign(&unsigned.digest()).to_vec(), ..unsigned }
     }
 
-    /// Returns the ID of the suggestion that the statement is about.
+    /// Returns the ID of the suggestion that the message is about.
     pub fn id(&self) -> Id {
         match &self.body {
             Body::Suggestion(_) => Id(Root(self.digest())),
@@ -115,7 +117,7 @@ impl SignedMessage {
         }
     }
 
-    /// Returns the kind of the statement.
+    /// Returns the kind of the message.
     pub fn kind(&self) -> Kind {
         match self.body {
             Body::Suggestion(_) => Kind::Suggestion,
@@ -127,7 +129,7 @@ impl SignedMessage {
         }
     }
 
-    /// Returns the statement as JSON.
+    /// Returns the message as JSON.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a statement always makes JSON")
     }

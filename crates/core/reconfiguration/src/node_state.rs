@@ -22,71 +22,71 @@ pub struct Markers {
     pub has_begun_change: bool,
     /// Whether the ceremony has written the next lock. The directory for that lock already exists from the start of the ceremony.
     pub has_next_lock: bool,
-    /// Whether the next lock has the marker `recovered`: it comes from a backup or a parcel.
+    /// Whether the next lock has the marker `recovered`: it comes from a backup or a share bundle.
     pub is_recovered: bool,
     /// Whether the switch to the next lock has begun, as shown by the marker file `switching`.
     pub is_switching: bool,
 }
 
-/// The node state that follows from the marker files.
+/// The node's state, as derived from the marker files in its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeState {
-    /// Which signatures the slashing ledger may lack.
+    /// Where the slashing ledger comes from, and so which signatures may be missing from it.
     pub history: History,
     /// Why the node still waits for a doppelganger check, or `None` if no check is under way. The reason is [`Wait::RestoredShares`] after
     /// a restore, and [`Wait::OtherClient`] in all other cases.
     pub wait: Option<Wait>,
-    /// How far a change of the cluster has come.
+    /// The progress of a cluster change on this node.
     pub phase: Phase,
     left: Option<Root>,
     unused: Option<(Root, Epoch)>,
 }
 
-/// Says whether the node's slashing ledger has the complete signing history. That depends on where the ledger comes from.
+/// Where the node's slashing ledger comes from, which determines whether it has the complete signing history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// The ledger has always been this node's own, so nothing suggests that it lacks signatures. The rollback check still runs, unless the
-    /// operator vouches for the ledger.
+    /// The ledger has always been this node's own, so nothing suggests that signatures are missing. The rollback check still runs, unless
+    /// the operator vouches for the ledger.
     Own,
-    /// A Charon node ran in this directory earlier. The ledger may lack that node's signatures.
+    /// A Charon node ran in this directory earlier. Its signatures may be missing from the ledger.
     AfterCharon,
-    /// The ledger comes from a backup. It lacks everything signed since that backup. If a later ceremony has set a last epoch for the key
-    /// shares, the ledger lacks that too. This state takes precedence over [`History::AfterCharon`].
+    /// The ledger comes from a backup, so everything signed since that backup is missing. So is any last epoch that a later ceremony set
+    /// for the key shares. This state takes precedence over [`History::AfterCharon`].
     Restored,
 }
 
 /// Why a node waits for the doppelganger check before it signs. Each variant is a danger that the check has to rule out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// Another validator client might still be signing with the whole keys.
+    /// Another validator client might still be signing with the full, unsplit validator keys.
     OtherClient,
     /// The cluster might have replaced the key shares that were restored from the backup.
     RestoredShares,
 }
 
-/// How far a change of the cluster has come at this node.
+/// The progress of a cluster change on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// No change is under way.
     Settled,
-    /// The ceremony has begun, and has no result yet.
+    /// The ceremony has started, and has no result yet.
     InCeremony,
     /// The next lock is ready, and the node has yet to restart with it. The new key shares were made on this machine, and are unused.
     NextLock,
-    /// The next lock comes from a backup or a parcel, so another machine may have used its shares.
+    /// The next lock comes from a backup or a share bundle, so another machine may have used its shares.
     RecoveredLock,
-    /// The switch has begun, and has to be finished before the node runs.
+    /// The switch to the next lock has started, and has to be finished before the node runs.
     Switching,
 }
 
-/// The decision whether a starting node runs the doppelganger check.
+/// Whether a starting node runs the doppelganger check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watch {
     /// The operator has chosen to skip the doppelganger check. Any unfinished check is abandoned, so it does not resume at a later start.
     Skipped,
     /// No check is needed, because only the cluster itself has signed with the keys.
     Needless,
-    /// An earlier start has begun a doppelganger check, and this start continues it.
+    /// A doppelganger check was started in an earlier run, and continues in this one.
     GoesOn,
     /// A doppelganger check begins if two conditions hold: this is the first start, and the key shares were made by splitting existing
     /// validator keys.
@@ -188,7 +188,7 @@ impl NodeState {
     }
 
     /// Whether the rollback check may be skipped. False if the ledger was restored from a backup, or was created during a migration from
-    /// Charon. Such a ledger can lack signatures.
+    /// Charon. Such a ledger may be missing signatures.
     pub fn can_trust_ledger(self) -> bool {
         self.history == History::Own
     }

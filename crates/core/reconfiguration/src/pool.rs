@@ -16,7 +16,7 @@ use crate::message::{Body, Id, Kind, SignedMessage, Suggestion};
 use crate::rejection::Rejection;
 use crate::replacement::{ReplacementProofs, reports_needed};
 
-/// What a node has to do for a suggestion. The board keeps returning the same action until the node reports the result.
+/// What a node has to do for a suggestion. The pool keeps returning the same action until the node reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Call [`SuggestionPool::release`] to send the partial signatures that the operator made when approving.
@@ -31,12 +31,12 @@ pub enum Action {
     Leave(Epoch),
 }
 
-/// The suggestions for one cluster lock. All times are Unix seconds.
+/// The suggestions for one cluster lock, with the operators' signed messages about them. All times are Unix seconds.
 ///
-/// A method that signs a statement also adds it to the board. The caller must store the statement before any peer gets it.
+/// A method that signs a message also adds it to the pool. The caller must store the message before any peer gets it.
 ///
-/// Statements must reach the board in this order: the suggestion, then its approvals, then the signatures. [`Kind`] sorts in that order. So
-/// after a restart, the caller sorts the stored statements by kind, and passes them to a new board.
+/// Messages must reach the pool in this order: the suggestion, then its approvals, then the signatures. [`Kind`] sorts in that order. So
+/// after a restart, the caller sorts the stored messages by kind, and passes them to a new pool.
 #[derive(Clone)]
 pub struct SuggestionPool {
     lock: Arc<Lock>,
@@ -51,10 +51,10 @@ pub struct SuggestionPool {
 }
 
 impl SuggestionPool {
-    /// Creates an empty board for the node with this key.
+    /// Creates an empty pool for the node with this key.
     ///
     /// # Errors
-    /// The key belongs to no operator of the lock.
+    /// The key does not belong to any operator of the lock.
     pub fn new(lock: Arc<Lock>, key: NodeKey) -> Result<SuggestionPool, cluster::Error> {
         let nodes = lock.operators()?.into_iter().map(|operator| operator.public_key).collect();
         let me = PeerIndex(lock.share_index(&key.public_key())?.number() - 1);
@@ -69,7 +69,7 @@ impl SuggestionPool {
         })
     }
 
-    /// Creates an empty board for a node that is about to join the cluster. That node is no operator yet, so it only receives statements.
+    /// Creates an empty pool for a node that is about to join the cluster. That node is not an operator yet, so it only receives messages.
     ///
     /// # Errors
     /// The lock has an invalid ENR.
@@ -125,7 +125,7 @@ impl SuggestionPool {
         with_new_shares.flat_map(Entry::messages).filter(|message| message.kind() == Kind::Suggestion)
     }
 
-    /// Returns the suggestion with this ID, together with its statements.
+    /// Returns the suggestion with this ID, together with the signed messages about it.
     pub fn entry(&self, id: Id) -> Option<&Entry> {
         self.entries.get(&id)
     }
@@ -135,9 +135,9 @@ impl SuggestionPool {
         self.ceremony == Some(entry.id)
     }
 
-    /// Returns the latest suggestion that asks for the same as `content`, if this operator has made or approved it, and it has not failed.
+    /// Returns the latest suggestion that is equivalent to `content`, if this operator made or approved it and it has not failed.
     ///
-    /// An operator who repeats an interrupted command means that suggestion. A second one would conflict with it, or split the approvals.
+    /// An operator who reruns an interrupted command means that suggestion. A second one would conflict with it, or split the approvals.
     pub fn repeated_by(&self, content: &Content, now: u64) -> Option<&Entry> {
         let is_repeated = |entry: &&Entry| {
             let is_backed = entry.author == self.me || entry.approved().contains(&self.me);
@@ -146,7 +146,7 @@ impl SuggestionPool {
         self.entries().into_iter().rfind(is_repeated)
     }
 
-    /// Whether a new suggestion of the same change would add nothing to this one.
+    /// Whether this suggestion still stands, so that suggesting the same change again would be redundant.
     fn still_stands(&self, entry: &Entry, now: u64) -> bool {
         match entry.state(now) {
             // After this node has released its signatures, the operator cannot retract the suggestion. So a new one has to be possible
@@ -161,7 +161,7 @@ impl SuggestionPool {
         }
     }
 
-    /// Whether this node's operator still has to answer the suggestion.
+    /// Whether this node's operator still has to approve or decline the suggestion.
     pub fn waits_for_me(&self, entry: &Entry, now: u64) -> bool {
         let accepts_responses = matches!(entry.state(now), State::Open | State::Agreed);
         let is_requested = entry.needed.operators.contains(&self.me);
@@ -173,10 +173,10 @@ impl SuggestionPool {
         accepts_responses && is_requested && !has_responded
     }
 
-    /// Adds a statement from a peer or from the disk to the board, after verifying it. Returns whether the statement is new.
+    /// Verifies a message from a peer or from disk, and adds it to the pool. Returns whether the message is new.
     ///
     /// # Errors
-    /// The statement is invalid, exceeds a limit, or is about a suggestion that this node does not have.
+    /// The message is invalid, exceeds a limit, or is about a suggestion that this node does not have.
     pub fn take(&mut self, message: SignedMessage, now: u64) -> Result<bool, Rejection> {
         let id = message.id();
         let kind = message.kind();
@@ -197,7 +197,7 @@ impl SuggestionPool {
         Ok(true)
     }
 
-    /// Whether the operator that the statement names has signed it for this lock.
+    /// Whether the message is for this lock, and is signed by the operator that it claims to be from.
     pub fn is_authentic(&self, message: &SignedMessage) -> bool {
         let node = self.nodes.get(usize::from(message.operator));
         message.lock == self.lock.lock_hash && node.is_some_and(|node| message.is_signed_by(node))
@@ -299,12 +299,12 @@ impl SuggestionPool {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = false);
     }
 
-    /// Signs a statement that this node's operator declines the suggestion. If the author declines, the suggestion is withdrawn.
+    /// Signs a message in which this node's operator declines the suggestion. If the author declines, the suggestion is withdrawn.
     ///
     /// # Errors
     /// - [`Rejection::TooLate`]: the change is done, or this node has already sent its partial signatures or reported the new lock.
     /// - [`Rejection::Closed`]: the suggestion has ended in another way.
-    /// - [`Rejection::Unknown`]: the board lacks the suggestion.
+    /// - [`Rejection::Unknown`]: the suggestion is not in the pool.
     /// - [`Rejection::NotRequired`]: this operator has no say in the change.
     pub fn decline(&mut self, id: Id, now: u64) -> Result<SignedMessage, Rejection> {
         let entry = self.entries.get(&id).ok_or(Rejection::Unknown)?;
@@ -319,7 +319,7 @@ impl SuggestionPool {
         self.sign_and_add(Body::Decline(id), now)
     }
 
-    /// Signs a statement saying that this node failed to carry out the change.
+    /// Signs a message reporting that this node failed to apply the change.
     ///
     /// # Errors
     /// The suggestion is unknown, or does not need this operator.
@@ -327,7 +327,7 @@ impl SuggestionPool {
         self.sign_and_add(Body::Failure(id), now)
     }
 
-    /// Signs a statement that hands this node's partial signatures to its peers.
+    /// Signs a message that releases this node's partial signatures to its peers.
     ///
     /// # Errors
     /// - [`Rejection::Closed`]: the suggestion is not in the state [`State::Agreed`], or this operator has not approved it on this machine.
@@ -358,7 +358,7 @@ impl SuggestionPool {
         self.sign_and_add(Body::Changed { id, last_epoch }, now)
     }
 
-    /// Notes that this node has carried a suggestion out.
+    /// Records that this node has applied the suggested change.
     pub fn finish(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.is_finished = true);
     }
@@ -399,22 +399,22 @@ impl SuggestionPool {
         self.entries.entry(id).and_modify(|entry| entry.is_overtaken = true);
     }
 
-    /// Whether a ceremony has made this lock's successor.
+    /// Whether a ceremony has produced this lock's successor.
     fn has_new_lock(&self, now: u64) -> bool {
         self.entries.values().any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done)
     }
 
-    /// Records that this node has begun the ceremony for the suggestion `id`. The ID stays set until the ceremony fails or the node uses
+    /// Records that this node has started the ceremony for the suggestion `id`. The ID stays set until the ceremony fails or the node uses
     /// the new lock.
     ///
-    /// After a restart, call this before loading the stored statements. The board then accepts the suggestion `id`, however old it is.
+    /// After a restart, call this before loading the stored messages. The pool then accepts the suggestion `id`, however old it is.
     pub fn set_ceremony(&mut self, id: Option<Id>) {
         self.ceremony = id;
     }
 
-    /// Tells the board which changes the cluster has abandoned. Such a change is [void](ReplacementProofs::mark_abandoned), and counts as failed.
+    /// Sets which changes the cluster has abandoned. Such a change is [void](ReplacementProofs::mark_abandoned), and counts as failed.
     ///
-    /// Call this before loading the stored statements, because the call affects only suggestions that are added later.
+    /// Call this before loading the stored messages, because the call affects only suggestions that are added later.
     pub fn set_void(&mut self, proofs: &ReplacementProofs) {
         self.void = proofs.void_changes().clone();
     }
@@ -454,7 +454,7 @@ impl SuggestionPool {
 
     /// Whether this node has to send its partial signatures to its peers. Call this only for a change without a ceremony.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
-        // A suggestion with a recipient asks for signed exits as files. If our own operator made such a suggestion, the node must not send
+        // A suggestion with a recipient requests signed exits as files. If our own operator made such a suggestion, the node must not send
         // the signatures. The operator's CLI command sends them, after it has written the files.
         let makes_exit_files = entry.content().recipient().is_some();
         if makes_exit_files && entry.author == self.me {
@@ -480,7 +480,7 @@ impl SuggestionPool {
         entry.state(now) == State::Agreed && entry.has_consent && entry.approved().contains(&self.me)
     }
 
-    /// Signs a statement for this node's operator, and adds it to the board.
+    /// Signs a message for this node's operator, and adds it to the pool.
     fn sign_and_add(&mut self, body: Body, now: u64) -> Result<SignedMessage, Rejection> {
         let message = SignedMessage::sign(self.lock.lock_hash, self.me, body, &self.key);
         let _was_newly_added = self.take(message.clone(), now)?;
@@ -545,9 +545,9 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
     now >= suggestion.expires.saturating_add(AFTER_EXPIRY_S)
 }
 
-/// Checks that the operator may make this statement about the suggestion.
+/// Checks that the operator may send this message about the suggestion.
 ///
-/// A `Signatures` statement is large, so it is allowed only after enough operators have approved. The same rule applies to `Changed`.
+/// A `Signatures` message is large, so it is allowed only after enough operators have approved. The same rule applies to `Changed`.
 fn check_message_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Rejection> {
     // An author does not have to be a required approver to suggest or withdraw their own change.
     let is_author_suggesting_or_withdrawing =

@@ -1,14 +1,14 @@
-//! The reasons for which a board refuses a statement.
+//! The reasons why a suggestion pool rejects a message.
 
 use error_help::{Explain, Explanation};
 
 use crate::limits::{LIFETIME_S, PER_AUTHOR};
 
-/// Why a board refuses to sign or accept a statement. Each message is written to follow a prefix such as "cannot approve: ".
+/// Why a suggestion pool refuses to sign or accept a message. Each error text is written to follow a prefix such as "cannot approve: ".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Rejection {
-    /// The statement lacks the signature of its claimed author, or belongs to another cluster lock.
+    /// The message is not signed by its claimed author, or belongs to another cluster lock.
     Forged,
     /// The change cannot be made.
     Impossible(String),
@@ -16,11 +16,11 @@ pub enum Rejection {
     Time,
     /// The author has reached the limit of suggestions.
     TooMany,
-    /// The statement is about a suggestion that this node does not have.
+    /// The message is about a suggestion that this node does not have.
     Unknown,
     /// The change does not need this operator's approval.
     NotRequired,
-    /// The statement does not match the suggestion that it refers to, or the suggestion does not have enough approvals yet.
+    /// The message does not match the suggestion that it refers to, or the suggestion does not have enough approvals yet.
     Misplaced,
     /// The suggestion is closed, or this operator has declined it.
     Closed,

@@ -1,9 +1,9 @@
-//! Proofs that a cluster lock was replaced (docs/protocol/recovery.md). The replacement is called the lock's *end*.
+//! Proofs that a cluster lock was replaced (docs/protocol/recovery.md).
 //!
 //! A newer lock alone does not prove that it replaced this lock, or from which epoch. So each operator of the old lock signs a *report* of
 //! the change. Among any f + 1 operators, at least one is honest. So matching reports from f + 1 operators are a proof.
 //!
-//! The old lock is enough to verify the reports. So any node can pass them on at any later time.
+//! The old lock is enough to verify the reports. So any node can forward them at any later time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,18 +16,19 @@ use crate::content::Content;
 use crate::message::{Body, Id, SignedMessage};
 use crate::rejection::Rejection;
 
-/// The most locks that a node asks about at once.
+/// The maximum number of locks in one request for proofs.
 const MAX_LOCKS_PER_QUERY: usize = 32;
 
 /// The upper limit for the `last` epoch in a report. Reports above it are ignored, because the slashing ledger refuses to store huge
 /// epochs. No real chain gets this far.
 const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
-/// The most reports that one message carries. All reports about a single lock always fit.
+/// The maximum number of reports in one message. All reports about a single lock always fit.
 const MAX_REPORTS_PER_MESSAGE: usize = 512;
 
-/// For how many epochs after its removal an operator's node is visited. That is 30 days on mainnet. A removed node stops for good, so it
-/// may never confirm that it has the proof. A node that comes back later gets the proof when it dials one of its former peers.
+/// For how many epochs after an operator's removal its node is still contacted with the proof: 30 days on mainnet. A removed node stops
+/// permanently, so it may never confirm that it has the proof. A node that comes back later gets the proof when it dials one of its
+/// previous peers.
 const VISIT_EPOCHS: u64 = 6_750;
 
 /// The first bytes of [`Lock::shares_hash`]. A node sends this tag on each connection, to announce which key shares it uses.
@@ -59,8 +60,7 @@ impl LockSummary {
     }
 }
 
-/// Records that a cluster lock was replaced. Names the change that replaced it, and the last epoch in which the old lock's key shares may
-/// sign.
+/// Records that a cluster lock was replaced: the change that replaced it, and the last epoch in which the old lock's key shares may sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Replacement {
     /// The last epoch of the lock's key shares. `None` if the change only added validators. In that case the shares stay valid.
@@ -69,12 +69,12 @@ pub struct Replacement {
     pub id: Id,
 }
 
-/// Proofs that a cluster lock was replaced. Covers the node's present lock and earlier ones.
+/// Proofs that a cluster lock was replaced. Covers the node's current lock and earlier ones.
 #[derive(Clone, Debug)]
 pub struct ReplacementProofs {
     key: NodeKey,
     node: NodePublicKey,
-    /// The node's locks, from the present lock to the oldest. Each lock comes with the operators' reports that it was replaced.
+    /// The node's locks, from the current lock to the oldest. Each lock comes with the operators' reports that it was replaced.
     locks: Vec<(LockSummary, Reports)>,
     /// The changes that this node's operator has confirmed as abandoned.
     void: BTreeSet<Id>,
@@ -108,7 +108,7 @@ struct ReportKey {
     replaces_shares: bool,
 }
 
-/// How much the reports about one lock prove. A later variant proves more.
+/// What the reports about one lock prove about its replacement, ordered from least to most.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Proven {
     Nothing,
@@ -128,11 +128,11 @@ impl Replacement {
 struct StoredLock {
     lock: LockSummary,
     reports: Vec<SignedMessage>,
-    /// All changes that the cluster has abandoned, whichever lock they were for. Only the `StoredLock` of the present lock holds this list.
+    /// All changes that the cluster has abandoned, whichever lock they were for. Only the `StoredLock` of the current lock holds this list.
     /// Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
-    /// All suggestions that have removed operators, across all locks. Only the `StoredLock` of the present lock holds this list. Release
+    /// All suggestions that have removed operators, across all locks. Only the `StoredLock` of the current lock holds this list. Release
     /// 0.4.0 ignores the field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     removals: Vec<SignedMessage>,
@@ -157,7 +157,7 @@ impl Reports {
         reported_replacements().filter(is_proven).max()
     }
 
-    /// Returns what these reports prove about whether `lock` has ended.
+    /// Returns what these reports prove about the replacement of `lock`.
     fn proven(&self, lock: &LockSummary) -> Proven {
         let Some(replacement) = self.proven_replacement(lock) else { return Proven::Nothing };
         if replacement.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }
@@ -215,7 +215,7 @@ impl ReplacementProofs {
         proofs
     }
 
-    /// Checks that [`ReplacementProofs::open`] skips nothing of this JSON that could end a lock.
+    /// Checks that the JSON is intact, so that [`ReplacementProofs::open`] will not skip any report that a lock was replaced.
     ///
     /// # Errors
     /// The JSON or one of its reports is damaged.
@@ -282,9 +282,9 @@ impl ReplacementProofs {
         &self.locks[0]
     }
 
-    /// Returns the proven change that replaced the present lock or its key shares.
+    /// Returns the proven change that replaced the current lock or its key shares.
     ///
-    /// A change that made new key shares takes precedence over a change that added validators.
+    /// A change that created new key shares takes precedence over a change that added validators.
     pub fn replacement(&self) -> Option<Replacement> {
         let (present, present_reports) = self.present();
         // A change that adds validators makes a new lock, but keeps the key shares. So older locks can have the same shares as the present
@@ -298,7 +298,7 @@ impl ReplacementProofs {
         replacement_of_shares.or_else(|| present_reports.proven_replacement(present))
     }
 
-    /// Returns the last epoch in which the present key shares may sign, if it is proven.
+    /// Returns the last epoch in which the current key shares may sign, if it is proven.
     pub fn last_epoch(&self) -> Option<Epoch> {
         self.replacement()?.last_epoch
     }
@@ -321,7 +321,7 @@ impl ReplacementProofs {
         previous_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs a report that the present lock was replaced by the change in `replacement`.
+    /// Signs a report that the current lock was replaced by the change in `replacement`.
     ///
     /// A peer may still run an older lock, and can verify only a report about its own lock. So if the key shares were replaced too, this
     /// method also signs a report for every older lock with those shares.
@@ -350,7 +350,7 @@ impl ReplacementProofs {
     /// skipped. Returns whether at least one report was new.
     ///
     /// # Errors
-    /// [`Rejection::Forged`] if any statement is not a report or lacks its operator's signature. On error, nothing is added.
+    /// [`Rejection::Forged`] if any message is not a report or is not signed by its operator. On error, nothing is added.
     pub fn take(&mut self, reports: &[SignedMessage]) -> Result<bool, Rejection> {
         let verified = self.verify_reports(reports)?;
         Ok(self.merge_reports(verified))
@@ -424,8 +424,8 @@ impl ReplacementProofs {
         });
         let Some((replaced_lock, _)) = replaced else { return false };
         let Some(author) = replaced_lock.nodes.get(usize::from(message.operator)) else { return false };
-        // The reports prove only the statement's ID, and the ID does not cover the signature. So verify the signature too. Otherwise, a
-        // peer could make this node store megabytes of junk as the signature.
+        // The reports prove only the message's ID, and the ID does not cover the signature. So verify the signature too. Otherwise, a peer
+        // could make this node store megabytes of junk as the signature.
         if !message.is_signed_by(author) {
             return false;
         }
@@ -441,7 +441,7 @@ impl ReplacementProofs {
     /// As [`ReplacementProofs::take`].
     pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Rejection> {
         let mut is_new = self.take(&evidence.reports)?;
-        // A request lists at most `MAX_LOCKS_PER_QUERY` locks. An honest answer has at most one removal per lock, so ignore any further
+        // A request lists at most `MAX_LOCKS_PER_QUERY` locks. An honest response has at most one removal per lock, so ignore any further
         // removals.
         let removals = evidence.removals.iter().take(MAX_LOCKS_PER_QUERY);
         for suggestion in removals {
@@ -478,7 +478,7 @@ impl ReplacementProofs {
         replaced.map(|(lock, _)| lock)
     }
 
-    /// Returns the nodes of recently removed operators: the nodes that are in a former lock, but not in the present lock. A former lock
+    /// Returns the nodes of recently removed operators: those that are in a previous lock, but not in the current one. A previous lock
     /// counts only if there is proof that its key shares were replaced. The returned nodes may not know yet that they were removed.
     pub fn recently_removed_nodes(&self, now: Epoch) -> BTreeSet<NodePublicKey> {
         let (present, _) = self.present();
@@ -496,7 +496,7 @@ impl ReplacementProofs {
         removed
     }
 
-    /// Returns the locks whose key shares have no proven replacement yet. The node asks its peers about these locks.
+    /// Returns the locks whose key shares have no proven replacement yet. The node queries its peers about these locks.
     ///
     /// The latest lock comes first. The list has at most `MAX_LOCKS_PER_QUERY` entries, so that it fits in one request for proofs.
     pub fn unsettled(&self) -> Vec<Root> {
@@ -507,8 +507,8 @@ impl ReplacementProofs {
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
     ///
-    /// The node asks about a lock until it has proof that the lock's key shares were replaced. But the proof does not say whether the
-    /// change removed this node's operator. So the node keeps asking about the present lock until it knows that too.
+    /// The node queries a lock until it has proof that the lock's key shares were replaced. But the proof does not say whether the change
+    /// removed this node's operator. So the node keeps querying the current lock until it knows that too.
     pub fn locks_to_query(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -518,7 +518,7 @@ impl ReplacementProofs {
         locks
     }
 
-    /// Whether this node has proof of a change, but cannot tell whether that change removed its operator.
+    /// Whether this node has proof of a change, but does not know whether that change removed its operator.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
         // If this node has reported that the key shares were replaced, it took part in the ceremony. So it knows which operators were
@@ -547,7 +547,7 @@ impl ReplacementProofs {
             .collect()
     }
 
-    /// Returns the nodes of the present lock, followed by the nodes of former locks. Leaves out duplicates and this node itself.
+    /// Returns the nodes of the current lock, followed by the nodes of previous locks. Leaves out duplicates and this node itself.
     pub fn nodes(&self) -> Vec<NodePublicKey> {
         let mut seen = BTreeSet::from([self.node]);
         self.locks

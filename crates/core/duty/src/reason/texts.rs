@@ -1,18 +1,18 @@
-//! The code of each reason, and what it tells the operator.
+//! The code and the operator-facing text of each `Reason`.
 
 use super::Reason;
 use crate::DutyKind;
 
-/// The words of one reason.
+/// The code, cause and suggested next step for one `Reason`.
 pub(super) struct Entry {
     pub(super) code: &'static str,
     pub(super) cause: &'static str,
     pub(super) step: Option<&'static str>,
-    /// The cause and the step together.
+    /// The full message: the cause, followed by the next step if there is one.
     pub(super) text: &'static str,
 }
 
-/// A macro, because only literals can be joined into a constant.
+/// Builds an `Entry`. This is a macro because `concat!` only accepts literals.
 macro_rules! entry {
     ($code:literal, $cause:literal) => {
         Entry { code: $code, cause: $cause, step: None, text: $cause }
@@ -23,7 +23,7 @@ macro_rules! entry {
 }
 
 impl Reason {
-    /// The words for a duty of this kind that has stopped for this reason.
+    /// Returns the code and text to report when a duty of this kind has stopped for this reason.
     pub(super) const fn entry_for(self, kind: DutyKind) -> Entry {
         match (self, kind) {
             // Where a selection is to be proved, a silent client most often runs and signs all else.

@@ -12,10 +12,10 @@ use qbft::{PeerIndex, Time};
 
 use super::{InstanceId, WatermarkQuery};
 
-/// The maximum number of processes to track per peer. If there are more, the process with the longest silence is forgotten.
+/// The maximum number of processes to track per peer. Beyond that, the process that has been silent the longest is evicted.
 const MAX_PROCESSES: usize = 4;
 
-/// The running processes of all peers.
+/// Tracks the running processes of each peer, to detect a peer that is running twice.
 #[derive(Debug)]
 pub(crate) struct DuplicateDetector {
     processes_by_peer: BTreeMap<PeerIndex, Vec<Process>>,
@@ -37,7 +37,7 @@ impl DuplicateDetector {
         DuplicateDetector { processes_by_peer: BTreeMap::new(), timeout_ns }
     }
 
-    /// Notes which process sent the query.
+    /// Records which of the peer's processes sent the query.
     pub(crate) fn note_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         let processes = self.processes_by_peer.entry(peer).or_default();
         // A query echoes the timestamp of this node's last reply. The echo proves that the querying process was running at that time. A
@@ -136,7 +136,7 @@ mod tests {
         InstanceId { began: Time(i64::from(number)), nonce: [number; 16] }
     }
 
-    /// A process that queries and is answered, again and again.
+    /// A peer process that repeatedly sends a query and receives the reply.
     struct Node {
         id: InstanceId,
         echo: Option<Time>,

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 
 use qbft::{PeerIndex, Time};
 
-/// The links to peers. A connection may be dead long before either side notices. So only a peer's queries show that its link is alive.
+/// Tracks each peer's *link*: its current period of uninterrupted contact. A connection may be dead long before either side detects it, so
+/// only a peer's queries show that its link is alive.
 #[derive(Debug)]
 pub(crate) struct Links {
-    /// A link counts as broken if the pause between two queries is longer than this.
+    /// A link counts as broken if the gap between two queries is longer than this.
     max_gap_ns: i64,
     links: BTreeMap<PeerIndex, Link>,
 }
@@ -21,7 +22,7 @@ struct Link {
 }
 
 impl Links {
-    /// Creates a tracker that has heard no peer yet.
+    /// Creates a tracker with no links.
     pub(crate) fn new(slot_ns: i64) -> Links {
         // Peers send a query every half slot. After an interruption, they resend the last slot's signatures. So a peer can be silent for up
         // to 1.5 slots without any signature being missed.
@@ -54,7 +55,7 @@ impl Links {
         Some(link.since)
     }
 
-    /// Returns all peers that are linked now, and since when.
+    /// Returns every peer that is in uninterrupted contact with this node, and when that contact started.
     pub(crate) fn unbroken(&self, now: Time) -> BTreeMap<PeerIndex, Time> {
         self.links.keys().filter_map(|peer| Some((*peer, self.since(*peer, now)?))).collect()
     }

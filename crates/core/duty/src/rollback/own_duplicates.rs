@@ -6,7 +6,7 @@ use qbft::{PeerIndex, Time};
 
 use super::InstanceId;
 
-/// A peer can report that this node runs twice. Such a report expires after this many slots.
+/// The number of slots after which a peer's report that this node is running twice expires.
 pub(super) const REPORT_TIMEOUT_SLOTS: i64 = 2;
 
 /// Whether this node runs twice, according to its peers' reports.
@@ -94,7 +94,7 @@ impl OwnDuplicates {
         Some(status)
     }
 
-    /// Whether this process must sign nothing slashable.
+    /// Whether this process must not sign anything slashable, because an older process of this node may be running.
     pub(crate) fn forbids_signing(&self) -> bool {
         self.status == DuplicateStatus::Newer
     }
@@ -110,7 +110,7 @@ impl OwnDuplicates {
         self.reports.keys().copied().collect()
     }
 
-    /// Peers can report that another process runs as this node. Returns the oldest such process.
+    /// Returns the oldest of the other processes that peers report to be running as this node.
     pub(crate) fn other(&self) -> Option<InstanceId> {
         self.reports.values().map(|(other, _)| *other).min()
     }

@@ -1,8 +1,9 @@
 //! Decides whether this node's slashing ledger may be trusted, and what may be signed until then.
 //!
-//! The ledger is written before a partial signature leaves the node. So if a peer has seen a signature that the ledger lacks, the ledger is
-//! an old copy. A starting node therefore asks each peer: "What are my highest signatures that you have seen?" The answer is the peer's
-//! *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign at or below a floor.
+//! The ledger is written before a partial signature leaves the node. So if a peer has seen a signature that is missing from the ledger, the
+//! ledger is an old copy. On startup, a node therefore queries each peer for the highest signatures that the peer has seen from it. The
+//! response is the peer's *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign at or
+//! below a floor.
 //!
 //! A claim may be false. So a single peer can raise the floors only up to a limit: the highest slot and target epoch that an earlier
 //! process of this node could have signed. A false claim then costs at most the duties of the epoch in which the node started. A higher
@@ -59,7 +60,7 @@ pub(crate) struct Trust {
     /// When each peer's current recording of this node's signatures began. The peer has been running since then. A peer is left out if its
     /// clock disagrees with the local clock.
     recording_since: BTreeMap<PeerIndex, Time>,
-    /// For each peer, a start time: since then, the peer has received every message of this node. Peers on an older release are left out.
+    /// The time since which each peer has received every message from this node. Peers on an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
     /// Every signature that this node made after this time is covered by the peers' claims. This node stores the claims, so the time stays
     /// valid even if a peer restarts or changes its reply.
@@ -75,17 +76,17 @@ pub(crate) struct Trust {
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<PreviousSignatures>,
-    /// The floor that applies to every validator, independent of peers' claims.
+    /// The signing floor that applies to every validator, regardless of the peers' claims. The ledger refuses to sign at or below it.
     common_floor: Watermark,
     floor_write: FloorWrite,
 }
 
-/// This node's signatures that peers reported and the ledger lacked.
+/// Evidence of a rollback: peers have reported signatures by this node that were missing from its ledger.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// The validators for which peers have seen signatures that the ledger lacked.
+    /// The validators for which peers have seen signatures that were missing from the ledger.
     pub(crate) behind: Vec<Behind>,
-    /// The peers whose reports showed that the ledger lacked some of this node's signatures.
+    /// The peers whose reports showed that some of this node's signatures were missing from the ledger.
     pub(crate) claimants: Vec<PeerIndex>,
 }
 
@@ -140,7 +141,7 @@ impl Trust {
         !self.claims.contains_key(&peer)
     }
 
-    /// Whether the peer lacks support for the protocol of the rollback check.
+    /// Whether the peer is known not to support the rollback check protocol.
     pub(crate) fn lacks_support(&self, peer: PeerIndex) -> bool {
         self.unsupported.contains(&peer)
     }
@@ -242,8 +243,8 @@ impl Trust {
         self.unsupported.remove(&peer);
     }
 
-    /// Forgets the peers' claims about this node's signatures. Also forgets which period those claims cover. The next queries ask every
-    /// peer again.
+    /// Discards the peers' claims about this node's signatures, and the period that they cover. The next queries request a new claim from
+    /// every peer.
     pub(crate) fn reset_claims(&mut self) {
         self.claims.clear();
         self.peers_vouched_since = None;
@@ -345,7 +346,7 @@ impl Trust {
         earliest(reported_since, previous_end)
     }
 
-    /// Raises the floor of all validators to at least `floor`. Schedules a write to the ledger if the floor has changed.
+    /// Raises the signing floor of all validators to at least `floor`. Schedules a write to the ledger if the floor has changed.
     fn raise_common_floor(&mut self, floor: Watermark, now: Time) {
         let raised = self.common_floor.raised_to(floor);
         if raised != self.common_floor {
@@ -527,7 +528,7 @@ impl Trust {
     }
 }
 
-/// Whether a peer claims a higher source, target or slot than the ledger had before the floors were raised.
+/// Whether a peer claims a higher source, target or slot than the ledger had before its signing floors were raised.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
     claimed.exceeds(validator.ledger)

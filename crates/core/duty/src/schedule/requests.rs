@@ -1,4 +1,4 @@
-//! When the duties of an epoch are requested.
+//! Decides when to request an epoch's duties from the beacon node.
 
 use eth::{Epoch, Slot};
 use qbft::Time;
@@ -8,18 +8,18 @@ use super::{Schedule, is_since_gloas};
 use crate::window::Window;
 use crate::{Duty, DutyKind};
 
-/// The engine requests the next epoch's duties in this many last slots of an epoch. If the next epoch is of Gloas or later, the engine
-/// requests them nearly an epoch ahead, because builders need the proposer preferences early.
+/// The next epoch's duties are requested this many slots before it starts. From Gloas on, they are requested nearly an epoch ahead, because
+/// builders need the proposer preferences early.
 const AHEAD_SLOTS: u64 = 2;
 
-/// After this many slots without a head event the engine requests the duties again, because it would not notice a reorganisation.
+/// After this many slots without a head event, the engine requests the duties again, because it could have missed a reorg.
 const SILENT_SLOTS: u64 = 2;
 
 /// Slots between requests for the duties of a cluster whose validators are not on the chain yet.
 const ABSENT_SLOTS: u64 = 8;
 
 impl Schedule {
-    /// The epochs whose duties are to be requested from the beacon node now.
+    /// Returns the epochs whose duties should be requested from the beacon node now, and marks them as requested.
     pub(crate) fn wanted(&mut self, window: &Window, now: Time) -> Vec<Epoch> {
         let slot = window.slot_at(now);
         let epoch = window.spec().epoch_of(slot);
@@ -44,8 +44,8 @@ impl Schedule {
         wanted
     }
 
-    /// Notes that a validator client has signed for a proposal of this slot. The beacon node has told it the proposers, so a request for
-    /// the same gains nothing by waiting.
+    /// Records that a validator client has signed for a proposal in this slot. The beacon node has evidently computed the proposers
+    /// already, so if they are still unknown here, there is no reason to delay requesting them.
     pub(crate) fn note_clients_proposal(&mut self, window: &Window, slot: Slot) {
         if !self.knows(window, Duty::new(slot, DutyKind::Proposer)) {
             self.demanded = Some(window.spec().epoch_of(slot));
@@ -53,8 +53,8 @@ impl Schedule {
         }
     }
 
-    /// When the next epoch's duties are to be requested in this slot, if at all. A beacon node may need seconds for them, and build no
-    /// block meanwhile. So the request keeps away from the cluster's proposals, as far as the remaining time allows.
+    /// Returns when in this slot to request the next epoch's duties, if at all. A beacon node may take seconds to compute them and build no
+    /// block meanwhile, so the request avoids the cluster's proposals as far as the remaining time allows.
     pub(super) fn next_epochs_request(&self, window: &Window, slot: Slot) -> Option<Time> {
         let next = Epoch(window.spec().epoch_of(slot).0 + 1);
         let is_missing = self
@@ -91,8 +91,8 @@ impl Schedule {
         Some(Time(window.spec().quiet_moment_ns(slot)))
     }
 
-    /// Whether the duties must be requested again: they are incomplete, or a reorganisation changed them or would go unnoticed. For a
-    /// cluster without validators on the chain the beacon node gives no dependent root, and the engine repeats the request less often.
+    /// Whether the duties must be requested again: they are incomplete, a reorg changed them, or they have no dependent root to detect a
+    /// reorg with. A cluster with no validators on chain never gets a dependent root, so it repeats the request less often.
     fn needs_resolving(&self, resolved: &Resolved, slot: Slot) -> bool {
         let is_time =
             self.knows_validators() || slot.0 >= resolved.resolved_in.0.saturating_add(ABSENT_SLOTS);
@@ -104,8 +104,8 @@ impl Schedule {
         self.is_stale(window, window.spec().epoch_of(slot), window.slot_at(now))
     }
 
-    /// Whether the duties of the current epoch are missing, outdated by a reorganisation, or from before the epoch began, or whether
-    /// there was no recent head event that could show a reorganisation.
+    /// Whether the current epoch's duties are missing, outdated by a reorg, or were fetched before the epoch started. Also true if there
+    /// has been no recent head event that could reveal a reorg.
     fn is_stale(&self, window: &Window, epoch: Epoch, slot: Slot) -> bool {
         self.epochs.get(&epoch).is_none_or(|resolved| {
             self.needs_resolving(resolved, slot)
@@ -114,7 +114,7 @@ impl Schedule {
         })
     }
 
-    /// Whether there was no head event lately that could show a reorganisation.
+    /// Whether `SILENT_SLOTS` have passed with no head event and no refetch, so that a reorg could have been missed.
     fn is_unwatched(&self, resolved: &Resolved, slot: Slot) -> bool {
         let latest_head = self.head.map_or(0, |head| head.slot.0);
         slot.0 >= latest_head.max(resolved.resolved_in.0).saturating_add(SILENT_SLOTS)

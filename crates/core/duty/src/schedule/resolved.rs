@@ -11,17 +11,17 @@ use crate::{DutyKind, EpochDuties, PayloadMember, ProposerSlot, SyncMember};
 pub(super) struct Resolved {
     pub(super) attester_dependent_root: Root,
     pub(super) proposer_dependent_root: Root,
-    /// Whether a head shows that these duties have changed.
+    /// Whether a head event has shown that these duties have changed.
     pub(super) is_outdated: bool,
-    /// The attesters' dependent root that this head has contradicted.
+    /// The attesters' previous dependent root, if a head event has shown it to be outdated.
     pub(super) superseded_root: Option<Root>,
-    /// Whether the beacon node's response lacked some kinds of duties. The engine then repeats the request in each slot.
+    /// Whether some duty kinds were missing from the beacon node's response. The engine then repeats the request every slot.
     pub(super) is_partial: bool,
-    /// The first slot for which these duties count, if they came from a beacon node that lacked blocks on which they depend.
+    /// Set if these duties came from a beacon node that was missing blocks they depend on. Holds the first slot in which they apply.
     pub(super) lagging_since: Option<Slot>,
-    /// The first and the last slot of each time in which the node went by such duties, before others replaced them.
+    /// The first and last slot of each past period in which this node used duties from a lagging beacon node.
     pub(super) lagged: BTreeMap<Slot, Slot>,
-    /// The kinds of duties of which nothing is known.
+    /// The duty kinds that are still unknown for this epoch.
     pub(super) unknown: BTreeSet<DutyKind>,
     /// The slot in which the response came. Duties that were received before their epoch are requested again when the epoch begins.
     pub(super) resolved_in: Slot,
@@ -37,7 +37,7 @@ pub(super) struct Resolved {
 pub(super) type PayloadCommittees = BTreeMap<Slot, BTreeMap<GroupKey, ValidatorIndex>>;
 
 impl Resolved {
-    /// Adds the duties that a later response leaves out, although the block on which they depend is the same.
+    /// Adds to a later response the known duties that it omits, provided that their dependent root is unchanged.
     pub(super) fn add_omitted(&self, later: &mut EpochDuties) {
         let root = self.proposer_dependent_root;
         if !root.is_zero() && root == later.proposer_dependent_root {
@@ -58,7 +58,7 @@ impl Resolved {
         add_missing(&mut later.payload_committee, members, |member| member.validator);
     }
 
-    /// Keeps the former duties of every kind that the new response lacks.
+    /// Keeps the previous duties of every kind that is missing from the new response.
     pub(super) fn complete_with(&mut self, previous: Resolved) {
         let is_previous = |kind| self.unknown.contains(&kind) && !previous.unknown.contains(&kind);
         let attesters = is_previous(DutyKind::Attester);
@@ -92,7 +92,7 @@ impl Resolved {
         self.unknown.retain(|kind| previous.unknown.contains(kind));
     }
 
-    /// Whether the duties by which the node went in this slot had come from a lagging beacon node.
+    /// Whether the duties that this node used in the slot came from a lagging beacon node.
     pub(super) fn lags_in(&self, slot: Slot) -> bool {
         self.lagging_since.is_some_and(|since| since <= slot)
             || self.lagged.range(..=slot).any(|(_, until)| slot <= *until)

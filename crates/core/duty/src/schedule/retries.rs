@@ -1,4 +1,4 @@
-//! When a request for duties is repeated within its slot.
+//! Schedules retries, within a slot, of failed or incomplete requests for duties.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,10 +10,11 @@ use retry::Backoff;
 use super::is_since_gloas;
 use crate::window::{Window, time_between};
 
-/// The first pause is short, because a beacon node whose clock is a moment behind refuses the proposers of an epoch as it begins.
+/// The backoff between requests for duties. It starts short, because a beacon node whose clock is slightly behind rejects a request for an
+/// epoch's proposers right at the start of that epoch.
 const BACKOFF: Backoff = Backoff::between_ms(250, 60_000);
 
-/// The epochs whose duties are needed now, and lacking.
+/// The retry state of each epoch whose duties are needed now but still missing.
 #[derive(Debug, Default)]
 pub(super) struct Retries(BTreeMap<Epoch, Retry>);
 
@@ -24,8 +25,9 @@ struct Retry {
 }
 
 impl Retries {
-    /// Plans the next request. The pause is as long as the failures have lasted in the present epoch, so a beacon node that keeps failing
-    /// soon gets only the one request of each slot. Under Gloas, an epoch's proposers are needed before that epoch begins.
+    /// Schedules a retry. The delay equals the time that requests have been failing in the current epoch, so a beacon node that keeps
+    /// failing soon gets only the regular request each slot. Under Gloas, the delay also allows for an epoch's proposers being needed
+    /// before that epoch starts.
     pub(super) fn plan(&mut self, window: &Window, epoch: Epoch, now: Time) {
         let present = window.spec().epoch_of(window.slot_at(now));
         let retry = self.0.entry(epoch).or_insert(Retry { failing_since: now, at: None });
@@ -40,33 +42,33 @@ impl Retries {
         retry.at.get_or_insert(now.plus_ms(delay.as_millis() as i64));
     }
 
-    /// Brings the epoch's planned request forward to this time.
+    /// Brings the epoch's scheduled retry forward to `latest`, if it is later than that.
     pub(super) fn no_later_than(&mut self, epoch: Epoch, latest: Time) {
         if let Some(Retry { at: Some(at), .. }) = self.0.get_mut(&epoch) {
             *at = latest.min(*at);
         }
     }
 
-    /// Notes that the epoch's duties are complete.
+    /// Stops retrying for the epoch, because its duties are complete.
     pub(super) fn end(&mut self, epoch: Epoch) {
         self.0.remove(&epoch);
     }
 
-    /// Notes that the epoch's duties are being requested.
+    /// Clears the epoch's scheduled retry, because its duties are being requested now.
     pub(super) fn note_request(&mut self, epoch: Epoch) {
         if let Some(retry) = self.0.get_mut(&epoch) {
             retry.at = None;
         }
     }
 
-    /// Drops the epochs before this one, and returns those whose request is due.
+    /// Drops the epochs before `present`, and returns the epochs whose retry is due.
     pub(super) fn due(&mut self, present: Epoch, now: Time) -> Vec<Epoch> {
         self.0.retain(|epoch, _| *epoch >= present);
         let due = self.0.iter().filter(|(_, retry)| retry.at.is_some_and(|at| at <= now));
         due.map(|(epoch, _)| *epoch).collect()
     }
 
-    /// When the next request is due.
+    /// Returns when the next retry is due.
     pub(super) fn next(&self) -> Option<Time> {
         self.0.values().filter_map(|retry| retry.at).min()
     }

@@ -1,8 +1,8 @@
-//! Judging aggregates and contributions. Neither is slashable, but a dishonest value costs the validators their reward, so a leader
-//! that proposes one loses its round.
+//! Validates proposed aggregates and sync committee contributions. Neither is slashable, but a dishonest value costs the validators their
+//! reward, so a leader that proposes one loses its round.
 //!
-//! Verifying an aggregate's signature needs the public keys of all its attesters, which this node does not have. The beacon node
-//! refuses a forged aggregate when it is published.
+//! Verifying an aggregate's signature needs the public keys of all its attesters, which this node does not have. The beacon node rejects a
+//! forged aggregate when it is published.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +12,25 @@ use eth::{Attestation, AttestationData, AttesterDuty, Fork, Root, Slot, SyncComm
 use super::Validity;
 use crate::{Assignment, Reason, SyncMember};
 
-/// What this node knows when it judges aggregates.
+/// The local state against which proposed aggregates are validated.
 pub(crate) struct AggregatorView<'a> {
     pub(crate) slot: Slot,
     /// The slot's fork.
     pub(crate) fork: Fork,
-    /// What the cluster decided to attest to; none while this node does not know.
+    /// The attestation data that the cluster decided on, or `None` if this node does not know it yet.
     pub(crate) decided: Option<&'a AttestationData>,
-    /// The validators on duty according to the local beacon node; none while unknown.
+    /// The validators on duty according to the local beacon node, or `None` if not known yet.
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
-    /// For each seat whose complete selection proof this node has: whether the seat aggregates.
+    /// Whether each assignment is selected as an aggregator. Only lists assignments whose complete selection proof this node has.
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
     /// The aggregates that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Attestation>>,
-    /// Whether the weaker rules hold, which takes at least f + 1 rounds. Smaller aggregates and omitted validators are then accepted.
+    /// Whether the weaker validation rules apply, which takes at least f + 1 rounds. Smaller aggregates and omitted validators are then
+    /// accepted.
     pub(crate) is_late: bool,
 }
 
-/// Judges aggregates for a slot.
+/// Validates the aggregates proposed for a slot.
 pub(crate) fn aggregator(set: &BTreeMap<GroupKey, Attestation>, view: &AggregatorView<'_>) -> Validity {
     if let Err(reason) = intrinsic_aggregates(set, view.slot, view.fork) {
         return Validity::Refuse(reason);
@@ -103,23 +104,23 @@ fn votes(aggregate: &Attestation) -> usize {
     aggregate.aggregation_bits().iter().filter(|voted| **voted).count()
 }
 
-/// What this node knows when it judges contributions.
+/// The local state against which proposed sync committee contributions are validated.
 pub(crate) struct ContributionView<'a> {
     pub(crate) slot: Slot,
-    /// The members of the sync committee according to the local beacon node; none while unknown.
+    /// The sync committee's members according to the local beacon node, or `None` if not known yet.
     pub(crate) members: Option<&'a BTreeMap<GroupKey, SyncMember>>,
-    /// For each seat whose complete selection proof this node has: whether the seat aggregates.
+    /// Whether each assignment is selected as an aggregator. Only lists assignments whose complete selection proof this node has.
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
-    /// The blocks of the complete sync committee messages.
+    /// The block root in each validator's complete sync committee message.
     pub(crate) blocks: &'a BTreeMap<GroupKey, Root>,
     /// The contributions that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>,
-    /// Whether the weaker rules hold, which takes at least f + 1 rounds. Smaller contributions and omitted validators are then
+    /// Whether the weaker validation rules apply, which takes at least f + 1 rounds. Smaller contributions and omitted validators are then
     /// accepted.
     pub(crate) is_late: bool,
 }
 
-/// Judges contributions for a slot.
+/// Validates the sync committee contributions proposed for a slot.
 pub(crate) fn contributions(
     set: &BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>,
     view: &ContributionView<'_>,
@@ -212,11 +213,11 @@ pub(super) fn intrinsic_contributions(
     Ok(())
 }
 
-/// Judges a well-formed value by its size. `is_thin` is whether it has fewer than half the participants of the local value, and none
-/// while there is no local value.
+/// Validates a well-formed value by its size. `is_thin` is whether it has fewer than half the participants of the local value, or `None` if
+/// there is no local value yet.
 ///
-/// A node that has just started may know of no aggregator: validator clients request selections once an epoch, and Charon does not
-/// repeat them. Such a node has nothing to request from the local beacon node, and its peers need its vote now.
+/// A node that has just started may not know of any aggregator: validator clients request selections once an epoch, and Charon does not
+/// resend them. Such a node has nothing to request from its beacon node, and its peers need its vote now, so it accepts the value.
 fn compare(is_thin: Option<bool>, selected: &BTreeMap<Assignment, bool>, is_late: bool) -> Validity {
     match is_thin {
         _ if is_late => Validity::Accept,

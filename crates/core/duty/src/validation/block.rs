@@ -1,4 +1,4 @@
-//! Whether a block may be prepared: checks of the block itself, and a comparison with the local beacon node's view.
+//! Validates a leader's block before this node sends PREPARE: checks the block itself, and compares it with the local beacon node's view.
 
 use cluster::GroupKey;
 use eth::{Address, Fork, Hash32, Proposal, Root, SignatureBytes, Slot};
@@ -6,43 +6,44 @@ use eth::{Address, Fork, Hash32, Proposal, Root, SignatureBytes, Slot};
 use super::Validity;
 use crate::{BlockPosition, BlockStatus, FetchInfo, HeadPayload, ProposerSlot, Reason};
 
-/// What the local block must pay before a leader's empty payload is refused: 0.01 ETH. Honest execution clients sometimes build an
-/// empty payload, and a smaller amount is not worth delaying the block by a round.
+/// A leader's empty payload is rejected only if the local block pays at least this much (0.01 ETH). Honest execution clients sometimes
+/// build an empty payload, and a smaller amount is not worth delaying the block by a round.
 const WORTH_A_ROUND_GWEI: u64 = 10_000_000;
 
-/// What this node knows when it judges a block.
+/// The local state against which a leader's block is validated.
 pub(crate) struct ProposerView<'a> {
     pub(crate) slot: Slot,
     /// The slot's fork.
     pub(crate) fork: Fork,
-    /// The validator that proposes; none while unknown.
+    /// The slot's proposer, or `None` if not known yet.
     pub(crate) proposer: Option<&'a ProposerSlot>,
-    /// The complete RANDAO reveal; none until it has been combined.
+    /// The complete RANDAO reveal, or `None` until it has been combined.
     pub(crate) randao_reveal: Option<SignatureBytes>,
-    /// The local beacon node's status of the block's parent; none until the beacon node has responded.
+    /// The status of the block's parent in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) parent: Option<BlockStatus>,
-    /// How many blocks the local beacon node has after that parent.
+    /// How many blocks the local beacon node has after the proposed block's parent.
     pub(crate) later_blocks: u8,
-    /// Whether this node had its head, verified, before that slot's attestations were due.
+    /// Whether this node had received and verified its head block before the attestations of that block's slot were due.
     pub(crate) is_head_timely: bool,
     /// The addresses that the block may pay.
     pub(crate) fee_recipients: &'a [Address],
-    /// Whether the cluster takes blocks of builders.
+    /// Whether the cluster accepts blocks from builders.
     pub(crate) takes_builders: bool,
-    /// What the block's bid is worth, in Gwei, if a builder has made it. That includes a promise as far as the cluster trusts it.
+    /// The value of the block's builder bid in Gwei, if it has one. Includes a promised payment to the extent that the cluster trusts the
+    /// builder.
     pub(crate) bid_gwei: Option<u64>,
-    /// The least that a bid has to pay, in Gwei.
+    /// The minimum acceptable bid, in Gwei.
     pub(crate) min_bid_gwei: u64,
     /// The block that this node would propose.
     pub(crate) alternative: Alternative,
-    /// Whether the local beacon node has answered without a usable block.
+    /// Whether the local beacon node responded without a usable block.
     pub(crate) has_own_block_failed: bool,
-    /// The payload to which the block's parent has committed, if a local beacon node has shown it (Gloas).
+    /// The payload that the block's parent committed to, if a local beacon node has reported it (Gloas).
     pub(crate) parents_payload: Option<HeadPayload>,
-    /// Whether an honest peer has accepted the block, or an honest leader has had its round in vain. A skipped block and a low
-    /// payment are then honest differences between beacon nodes, and this block is better than none.
+    /// Whether an honest peer has accepted the block, or an honest leader's round has already failed. A skipped block or a low payment is
+    /// then treated as an honest difference between beacon nodes, and this block as better than none.
     pub(crate) is_lenient: bool,
-    /// Whether the strict rules have ended by the time and the rounds that have passed.
+    /// Whether enough time and rounds have passed that the strict validation rules no longer apply.
     pub(crate) is_late: bool,
     /// Whether an honest node other than the leader has accepted the block.
     pub(crate) is_seconded: bool,
@@ -55,13 +56,13 @@ pub(crate) struct ProposerView<'a> {
 pub(crate) enum Alternative {
     /// The local beacon node may still build a block in time.
     Awaited,
-    /// The local beacon node has built no block in time.
+    /// The local beacon node did not build a block in time.
     Missing,
     /// The local beacon node has built this block.
     Built(OwnBlock),
 }
 
-/// What a leader's block is compared with.
+/// A summary of the local beacon node's block, for comparison with a leader's block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OwnBlock {
     pub(crate) parent: Root,
@@ -71,7 +72,7 @@ pub(crate) struct OwnBlock {
     pub(crate) pays_gwei: Option<u64>,
     /// The payload on which the block builds (Gloas).
     pub(crate) parent_payload: Option<Hash32>,
-    /// Whether that is the payload of the block's parent, and not an earlier one. `None` if that is not known.
+    /// Whether the block builds on its parent's payload rather than an earlier one. `None` if unknown.
     pub(crate) keeps_parents_payload: Option<bool>,
 }
 
@@ -91,7 +92,7 @@ impl OwnBlock {
     }
 }
 
-/// Judges a block for a slot.
+/// Validates the block proposed for a slot.
 pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let slot = (view.slot, view.fork);
     if let Err(reason) = intrinsic(proposal, slot, view.fee_recipients, view.takes_builders) {
@@ -123,16 +124,16 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
     let of_payment = if is_payment_validated(view) { payment(proposal, view) } else { Validity::Accept };
     match (parent_payload(proposal, view), of_payment) {
-        // A refusal frees the round for the next leader, so it does not wait for the other rule.
+        // A rejection frees the round for the next leader, so it does not wait for the other rule.
         (Validity::Accept, _) | (Validity::Wait(_), Validity::Refuse(_)) => of_payment,
         (of_parent_payload, _) => of_parent_payload,
     }
 }
 
-/// Whether this node judges the block's payment itself, instead of following the peers that have accepted the block.
+/// Whether this node validates the block's payment itself, instead of following the peers that have accepted the block.
 ///
-/// A low bid is the only dishonest value from which a leader profits. One honest node without a good block of its own would accept the
-/// bid and so make its peers lenient. Therefore, in the first round, each node that can judge the bid decides for itself.
+/// A low bid is the only dishonest value from which a leader profits. One honest node without a good block of its own would accept the bid
+/// and so make its peers lenient. Therefore, in the first round, each node that can validate the bid decides for itself.
 fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;
@@ -142,10 +143,10 @@ fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     view.is_first_round && (can_validate || !view.is_seconded)
 }
 
-/// Refuses a block that drops its parent's payload although the local block keeps that payload (Gloas).
+/// Rejects a block that drops its parent's payload although the local block keeps that payload (Gloas).
 ///
-/// The fork choice keeps a payload that came in time, and orphans a block that drops it. An honest leader builds such a block if its
-/// beacon node lacks the payload. Several beacon nodes may lack it, so a node that has the payload does not give in to its peers' votes.
+/// Fork choice keeps a payload that arrived in time, and orphans a block that drops it. An honest leader builds such a block if its beacon
+/// node is missing the payload. Several beacon nodes may be missing it, so a node that has the payload does not defer to its peers' votes.
 fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if view.fork < Fork::Gloas || view.is_late {
         return Validity::Accept;
@@ -165,9 +166,10 @@ fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
 }
 
-/// Judges the payload that a block builds on by what the local beacon nodes have told of its parent.
+/// Validates the payload that a block builds on when there is no local block, using what the local beacon nodes have reported about its
+/// parent.
 fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
-    // A payload that is present may have come too late to build on. Only a built block tells, so this node follows its peers.
+    // A payload that is present may have arrived too late to build on. Only a local block would show that, so follow the peers.
     if view.has_own_block_failed && view.is_seconded {
         return Validity::Accept;
     }
@@ -193,9 +195,11 @@ fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>
     }
 }
 
-/// Whether the block skips more of the local chain than one late block, which beacon nodes skip deliberately. A timely block has its
-/// slot's attestations, so the chain would keep it and orphan the cluster's. The weaker rules let one timely block pass, about which honest
-/// nodes can differ. A block that skips two is lost in any case, and would only give its beacon node a fork of its own.
+/// Whether the block skips too much of the local chain. Skipping one late block is fine: beacon nodes do that deliberately.
+///
+/// A timely block has its slot's attestations, so the chain would keep it and orphan the cluster's block. Still, the lenient rules allow
+/// skipping one timely block, because honest nodes can disagree on timeliness. A block that skips two would be orphaned anyway, and would
+/// only put its beacon node on a fork.
 fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     let is_own_parent =
         matches!(view.alternative, Alternative::Built(own) if own.parent == proposal.parent_root());
@@ -203,14 +207,14 @@ fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     view.later_blocks >= too_many && !is_own_parent
 }
 
-/// Compares what the block pays with what the local block pays. Only a bid and an empty payload show what they pay.
+/// Compares the block's payment with the local block's. The payment is only known for a bid or an empty payload, so any other block passes.
 fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let bid = view.bid_gwei;
     if bid.is_none() && !proposal.is_payload_empty() {
         return Validity::Accept;
     }
     let is_enough = match (view.alternative, bid) {
-        // No block pays less, so this takes no comparison. The refusal ends if the local block turns out to be as poor.
+        // No block pays less, so no comparison is needed. The rejection is lifted if the local block turns out to pay as little.
         (Alternative::Awaited | Alternative::Missing, Some(0)) => false,
         (Alternative::Awaited, _) => return Validity::Wait(Reason::OwnViewMissing),
         (Alternative::Missing, Some(bid)) => bid >= view.min_bid_gwei,

@@ -1,4 +1,4 @@
-//! Judgements as tables: what is changed about a good value, and what is made of it.
+//! Table-driven validation tests: each case modifies a valid value and states the expected result.
 
 mod blocks;
 

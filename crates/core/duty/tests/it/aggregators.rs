@@ -180,7 +180,7 @@ fn clients_that_never_prove_a_selection_are_reported() {
     assert_eq!(why(&world, 0, proving), [Some(Reason::PartialsMissing)]);
     assert_eq!(why(&world, 1, proving), [Some(Reason::ValidatorClientSilent)]);
     assert_eq!(why(&world, 0, aggregating(9)), [], "nobody knows who aggregates");
-    // A client that asks all the same is told the reason in time.
+    // A client that requests the aggregate anyway gets the rejection reason in time.
     world.run_until(world.at(12, 8_000));
     send_request(&mut world, 0, 12);
     world.run_until_slot(15);
@@ -192,7 +192,7 @@ fn clients_that_never_prove_a_selection_are_reported() {
     world.assert_nobody_waits();
 }
 
-/// Asks for the aggregate of the first validator on duty.
+/// Requests the aggregate of the first validator on duty.
 fn send_request(world: &mut World, node: usize, slot: u64) {
     let slot = Slot(slot);
     let committee = world.chain.attesters(slot)[0].committee_index;
@@ -293,7 +293,7 @@ fn a_proof_that_is_not_the_validators_is_refused() {
 
 #[test]
 fn a_partial_proof_inside_an_aggregate_is_distinguished_from_a_wrong_key_and_serves_the_cluster() {
-    // Vouch and Vero ask for no selections, and put the proof of their own share where the complete one belongs.
+    // Vouch and Vero do not request selections, and send their own share's proof in place of the complete one.
     let mut world = World::new(crowded());
     world.nodes[0].client = Client::Absent;
     world.run_until(world.at(9, 9_000));

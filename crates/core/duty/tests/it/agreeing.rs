@@ -1,4 +1,5 @@
-//! One node's part in an agreement: whom it hears, what it asks its beacon node and when, and what it says to the others.
+//! Tests of one node's part in consensus: whose messages it accepts, what it requests from its beacon node and when, and what it sends to
+//! its peers.
 
 use duty::{
     BlockStatus, ConsensusMessage, Content, Duty, DutyFault, DutyKind, EngineEvent, Fetch, Input, Output,
@@ -49,7 +50,7 @@ fn a_leader_proposes_what_its_beacon_node_says_and_the_others_wait_for_their_tur
 #[test]
 fn a_leader_proposes_what_its_beacon_node_said_last() {
     let mut node = begun(0);
-    // The first leader votes for a block that the own beacon node does not know: it is asked again what it sees.
+    // The first leader proposes a head that the local beacon node does not know, so the node fetches its own value again.
     let astray = node.vote(10, 2);
     assert_eq!(node.proposed(DUTY, 1, &astray).checked_blocks(), [block_root(Slot(10), 2)]);
     let (block, status) = (block_root(Slot(10), 2), BlockStatus::Unknown);

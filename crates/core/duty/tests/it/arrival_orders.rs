@@ -13,15 +13,15 @@ use crate::scene::{Responder, Scene, slot_as_leader};
 enum Event {
     /// The time of the duty comes.
     Due,
-    /// The beacon node tells the duties.
+    /// The beacon node returns the duties.
     Duties,
     /// The leader's value arrives.
     Proposal,
     /// The peers finish a duty of the slot.
     Finished(DutyKind),
-    /// A party begins to answer.
+    /// A responder that was held back starts responding.
     Responds(Responder),
-    /// The validator client asks, and signs as soon as it has the answer.
+    /// The validator client sends its request, and signs as soon as it has the response.
     Client,
     /// These peers send their partial signatures.
     Signed(&'static [u8]),
@@ -84,7 +84,7 @@ impl Case {
                 scene
                     .fulfil(samples.find(|sample| sample.duty.kind == kind).expect("it belongs to the case"));
             }
-            // Nobody asks for the preferences: the node brings them when its peers have told theirs.
+            // The engine does not request the preferences: the node supplies them once its peers have sent theirs.
             Event::Responds(Responder::Values) if duty.kind == DutyKind::InfoSync => {
                 scene.with(|node| node.fetched(*duty, self.sample.value()));
             }
@@ -125,7 +125,7 @@ fn a_value_is_prepared_in_the_step_that_brings_the_last_thing_it_waits_for_and_n
     for (fork, kind) in agreed_kinds() {
         let case = Case::new(fork, SLOT, kind);
         let (duty, (needed, further)) = (case.sample.duty, before_a_prepare(kind));
-        // With another head than the leader's, the beacon node has to be asked about the leader's block.
+        // If the local head differs from the leader's, the beacon node has to be queried about the leader's block.
         let heads = if further.contains(&Event::Responds(Responder::Blocks)) { 0..2 } else { 0..1 };
         let orders = orders(&[needed.clone(), further].concat());
         for (head, order) in heads.flat_map(|head| orders.iter().map(move |order| (head, order))) {
@@ -135,8 +135,8 @@ fn a_value_is_prepared_in_the_step_that_brings_the_last_thing_it_waits_for_and_n
                 let is_prepared = !scene.said(duty, Kind::Prepare).is_empty();
                 let is_early = is_prepared && needed.contains(event);
                 assert!(!is_early, "{fork} {kind}, head {head}: prepared before {event:?} of {order:?}");
-                // To hear the duties again has every value judged again. That must find nothing left undone, for which a later
-                // event would otherwise make up.
+                // Receiving the duties again revalidates every value. That must not uncover any overdue work, which a later event would
+                // otherwise mask.
                 if !is_prepared && !order[place..].iter().any(|event| needed.contains(event)) {
                     scene.with(|node| node.resolve(1));
                     let is_late = !scene.said(duty, Kind::Prepare).is_empty();

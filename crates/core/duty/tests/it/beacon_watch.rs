@@ -1,4 +1,4 @@
-//! What a node asks of its beacon nodes, and what it reports of them.
+//! Tests of what a node requests from its beacon nodes, and what it reports about them.
 
 use duty::beacon_nodes::{BeaconRules, Condition, Role};
 use duty::{BeaconNodeId, DutyKind, EngineEvent, Input, Output};
@@ -11,7 +11,7 @@ use crate::samples::SLOT;
 use crate::scene::Scene;
 use crate::several::{THREE, WITH_SPARE, assert_right_votes, break_after, change_all, conditions, each_with};
 
-/// The slots for which the first node has asked its beacon node at that position for attestation data.
+/// Returns the slots for which the first node requested attestation data from its beacon node at `position`.
 fn requested(world: &World, position: u8) -> Vec<u64> {
     let requested = world.nodes[0].endpoints.requested.iter().filter(|(source, _)| source.0 == position);
     requested.map(|(_, slot)| slot.0).collect()

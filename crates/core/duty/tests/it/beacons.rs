@@ -9,7 +9,7 @@ use sim::world::{Settings, World, attesting, leader, proposing};
 
 #[test]
 fn heads_may_differ_but_checkpoints_may_not() {
-    // Of three heads none has enough sync committee messages: that is told elsewhere.
+    // With three different heads, none gets enough sync committee messages. That case is tested elsewhere.
     let mut world = World::new(Settings { sync_members: 0, ..Settings::default() });
     for (node, head) in [(0, 0), (1, 1), (2, 2), (3, 1)] {
         world.nodes[node].beacon.head = head;
@@ -250,7 +250,7 @@ fn duties_that_come_late_are_begun_when_they_come() {
 fn a_value_is_validated_again_when_the_beacon_node_reports_other_duties() {
     let mut world = World::new(Settings { propose_every: 0, validators: 16, ..Settings::default() });
     world.run_until(world.at(15, 500));
-    // One node is dead, so that every vote counts, and one beacon node tells yesterday's duties.
+    // One node is down, so every vote is needed, and one beacon node returns outdated duties.
     let duty = attesting(17);
     let (dead, behind) = (leader(duty, 2, 4), leader(duty, 3, 4));
     world.nodes[behind].beacon.shuffling = Some(0);
@@ -267,8 +267,8 @@ fn a_value_is_validated_again_when_the_beacon_node_reports_other_duties() {
     assert_eq!(world.decided_in(behind, duty), Some(1), "it voted as soon as it knew better");
 }
 
-/// An epoch's last block gives way to another, and with it the proposers of the next epoch. Clients ask for the first block
-/// before their node has been told who proposes it.
+/// An epoch's last block is reorged out, which changes the next epoch's proposers. Clients request the first block before their node has
+/// learned who proposes it.
 #[test]
 fn a_reorganisation_in_an_epochs_last_slot_costs_no_block() {
     for (seed, delay_ms) in [(1, 300), (2, 500), (3, 700)] {

@@ -1,4 +1,5 @@
-//! A leader's block is judged by what the other nodes can see of it, and honest differences between beacon nodes pass.
+//! Tests that a leader's block is validated against what the other nodes can see of it, and that honest differences between beacon nodes
+//! are tolerated.
 
 use duty::{Duty, EngineEvent, Output, Reason};
 use eth::{Proposal, Slot};

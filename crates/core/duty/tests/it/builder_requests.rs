@@ -1,4 +1,4 @@
-//! What a proposer shows to builders that it asks for a payload.
+//! Tests of what a proposer presents to builders when it requests a payload.
 
 use cluster::GroupKey;
 use duty::{Duty, DutyFault, DutyKind, EngineEvent, Output, Publication, Reason, Signed, Submission};

@@ -1,4 +1,4 @@
-//! Validator clients that are late, wrong, or ask for the impossible.
+//! Tests with validator clients that are late, wrong, or make impossible requests.
 
 use duty::{ClientQuery, Duty, DutyKind, Reason, Submission};
 use eth::{CommitteeIndex, SignatureBytes, SingleAttestation, Slot, ValidatorIndex};

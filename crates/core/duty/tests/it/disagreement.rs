@@ -163,7 +163,7 @@ fn harmless_differences(fork: Fork, kind: DutyKind) -> Vec<[Beacon; 2]> {
     }
 }
 
-/// The own beacon node is asked again and again meanwhile, and says the same each time.
+/// Meanwhile the local beacon node is polled repeatedly, and returns the same value each time.
 #[test]
 fn a_node_gives_way_on_a_harmless_difference_once_an_honest_leader_has_had_its_round() {
     for (fork, kind) in agreed_kinds() {

@@ -35,7 +35,7 @@ fn rejections(node: &mut Node, slot: u64) -> BTreeSet<&'static str> {
     codes
 }
 
-/// Waits for the request for the epoch's liveness, and answers whether all validators have attested.
+/// Waits for the epoch's liveness request, and responds that all validators have attested, or that none has.
 fn report(node: &mut Node, epoch: u64, have_attested: Option<bool>) -> Outputs {
     let is_request = |output: &Output| matches!(output, Output::CheckLiveness(of) if *of == Epoch(epoch));
     node.wake_until(node.time(100, 0), is_request).expect("the liveness is requested");
@@ -108,7 +108,7 @@ fn the_check_ends_when_more_peers_sign_than_may_be_byzantine() {
     assert_eq!(rejections(&mut node, 10), [].into());
 }
 
-/// The node needs that to tell the cluster's block from one of the other client.
+/// The node needs the decision to distinguish the cluster's block from one signed by the other client.
 #[test]
 fn a_block_that_is_not_signed_stays_open_with_its_decision() {
     let (mut node, duty) = (checking(), proposing(12));

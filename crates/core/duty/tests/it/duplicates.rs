@@ -1,4 +1,4 @@
-//! Two live nodes with one identity: everybody notices, and the newer one keeps still.
+//! Tests with two live nodes that share one identity: every node detects it, and the newer one stops signing.
 
 use duty::{DuplicateStatus, EngineEvent, Reason, Time};
 use eth::Slot;

@@ -80,7 +80,7 @@ fn clients_are_not_given_a_head_while_the_older_one_can_reach_the_threshold() {
     assert_eq!(world.checks.published_assignments(DUTY).len(), 3);
 }
 
-/// The client asks within 10 ms and signs within 30, and the workers take twice 5.
+/// The client sends its request within 10 ms and signs within 30 ms, and the workers take 5 ms twice.
 #[test]
 fn messages_for_the_block_of_the_slot_take_one_delay() {
     let world = after_slot(&[EARLY; 4], |_| ());

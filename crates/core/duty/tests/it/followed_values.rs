@@ -32,8 +32,8 @@ fn part_of(whole: &Value) -> Option<Value> {
     }))
 }
 
-/// Values that ask for the very same signatures, as another encoding does, or a block with other blobs. One comes before the value
-/// in the order of hashes, and one after it.
+/// Returns two values that require exactly the same signatures as `value`, like a different encoding or a block with different blobs. One
+/// hash sorts before the value's, and one after.
 fn twins_of(value: &Value) -> [Value; 2] {
     [0, 0xff].map(|byte| {
         let mut hash = Hash([byte; 32]);

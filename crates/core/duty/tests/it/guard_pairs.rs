@@ -20,7 +20,7 @@ enum Guard {
     Brake,
     /// More peers than may lie announce other key shares.
     Contradicted,
-    /// No peer has told what it has seen of this node.
+    /// No peer has reported which of this node's signatures it has seen.
     Unwitnessed,
     /// Peers report an older process of this node.
     RunsTwice,
@@ -30,7 +30,7 @@ enum Guard {
     Restored,
     /// Every operator has a veto, and the own beacon node names another source.
     OtherSource,
-    /// The ledger has not answered.
+    /// The ledger has not responded.
     SlowLedger,
 }
 
@@ -138,7 +138,7 @@ impl Guarded {
         }
     }
 
-    /// The client asks for the duty and signs it. Returns whether a signature has left the node.
+    /// Has the client request the duty and sign it. Returns whether a signature left the node.
     fn signs(&mut self, sample: &Sample) -> bool {
         self.scene.client_requests(sample);
         self.scene.client_signs(sample);

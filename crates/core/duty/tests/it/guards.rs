@@ -28,8 +28,8 @@ enum Way {
 
 const WAYS: [Way; 4] = [Way::Own, Way::Proposed, Way::Decided, Way::Followed];
 
-/// Whether the node does anything for the value that comes that way: it proposes or prepares it, asks the ledger to permit it, or
-/// shows it to the client that asks for the duty.
+/// Whether the node acts on a value that arrives by `way`: proposes or prepares it, requests a permit for it, or returns it to the client
+/// that requested the duty.
 fn is_taken(scene: &mut Scene, requested: &Sample, offered: &Sample, way: Way) -> bool {
     let (duty, value) = (requested.duty, offered.value());
     scene.client_requests(requested);
@@ -84,7 +84,7 @@ fn a_value_of_another_slot_or_kind_is_stopped_on_every_way() {
 
 const NEW: Address = Address([0xa1; 20]);
 
-/// The operators changed the recipient in epoch 0, so the former one may be paid up to slot 23.
+/// Changes the fee recipient in epoch 0, so the previous one may be paid up to slot 23.
 fn change_recipient(scene: &mut Scene) {
     let mut changed = ValidatorConfig::paying(FEE_RECIPIENT);
     changed.change_to(NEW, Epoch(0));
@@ -132,7 +132,7 @@ fn preferences_name_a_recipient_that_is_valid_in_the_epoch_of_their_block() {
     }
 }
 
-/// How far the node's duties have come when a late peer tells that a former process has signed at their height.
+/// How far the node's duties have progressed when a late peer reports that a previous process signed for the same epoch or slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     /// The ledger's floors refuse the permit.

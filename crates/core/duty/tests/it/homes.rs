@@ -42,7 +42,7 @@ pub(crate) fn ms_into(world: &World, duty: Duty, at: Time) -> i64 {
     (at.0 - world.at(duty.slot.0, 0).0) / 1_000_000
 }
 
-/// An engine at that moment, which has just heard from its three peers.
+/// Creates an engine at `moment` that has just received messages from its three peers.
 pub(crate) fn fast_node(fork: Fork, moment: (u64, i64)) -> Node {
     node_at_a_distance(fork, moment, [ROUND_TRIP_MS; 3], |_| {})
 }

@@ -50,7 +50,7 @@ fn the_leader_proposes_what_it_has_received() {
     assert!(said.contains(&(Kind::Prepare, Some(own.hash))), "{said:?}");
 }
 
-/// Nodes may have heard different peers: what counts is whether the result follows from what the leader has heard.
+/// Nodes may have received priorities from different peers. What matters is whether the result follows from those that the leader received.
 #[test]
 fn another_result_is_accepted_if_it_is_right() {
     let (own, fewer) = (common(OF_A_PEER, &ALIKE), common(OF_A_PEER, &ALIKE[..3]));
@@ -76,7 +76,7 @@ fn another_result_is_accepted_if_it_is_right() {
     }
 }
 
-/// Rounds that were over before the peers had told anything are no news.
+/// Rounds that ended before the peers had sent anything are not worth reporting.
 #[test]
 fn a_late_beginning_is_not_reported_as_timeouts() {
     let mut node = Node::before(10);

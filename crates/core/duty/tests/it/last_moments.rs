@@ -1,4 +1,5 @@
-//! Every kind of duty against its times, to the nanosecond: when it begins, from when on it is heard, and until when it can be done.
+//! Tests the timing of every duty kind to the nanosecond: when it starts, from when its messages are accepted, and until when it can be
+//! completed.
 
 use duty::{Config, DutyKind, EngineEvent, Output, Time};
 use eth::{Epoch, Fork};
@@ -174,7 +175,7 @@ fn a_signature_that_comes_or_is_verified_after_the_end_does_not_leave() {
     }
 }
 
-/// A beacon node may tell the duties late. The slot before is begun too, as far as its duties are not over.
+/// A beacon node may return the duties late. The previous slot's duties start too, unless they have expired.
 #[test]
 fn a_kind_begins_as_long_as_it_can_be_done_if_the_duties_come_late() {
     for (fork, kind) in signed_kinds().filter(|(_, kind)| kind.has_consensus()) {

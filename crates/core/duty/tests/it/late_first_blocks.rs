@@ -71,7 +71,7 @@ fn lacking() -> Beacon {
     Beacon { lacks_block: Some(Slot(FIRST)), ..Beacon::default() }
 }
 
-/// So many beacon nodes answer with the value.
+/// Has the first `count` beacon nodes respond with the value.
 fn respond(node: &mut Node, count: usize, value: &Value) {
     for source in (0..).map(BeaconNodeId).take(count) {
         let info = duty::FetchInfo { source, ..Default::default() };

@@ -1,8 +1,7 @@
-//! A peer that answers late, when the node signs already.
+//! Tests with a peer that responds late, when the node is already signing.
 //!
-//! A node is restored from an old copy. Two of its three peers have missed its last vote and confirm that the copy is
-//! complete; the third one saw that vote and comes back half a slot later. By then the ledger has a new record for the same
-//! target.
+//! A node is restored from an old copy. Two of its three peers missed its last attestation and confirm that the copy is complete. The third
+//! saw that attestation, and comes back half a slot later. By then the ledger has a new record for the same target.
 
 use duty::{AttestationEpochs, EngineEvent, Input, Reason, Watermark, WatermarkReply};
 use eth::{Epoch, Slot};
@@ -61,7 +60,7 @@ fn a_permit_is_taken_back_whether_it_comes_before_the_late_response_or_after_it(
             world.run_until(world.now.plus_ms(1));
         }
         if has_data {
-            // By then every client has asked.
+            // By then every client has sent its request.
             world.run_until(world.at(14, 4_200));
         }
         let vote = AttestationEpochs { source: Epoch(0), target: Epoch(1) };

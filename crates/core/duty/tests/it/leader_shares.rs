@@ -9,7 +9,7 @@ use sim::world::{Settings, World, index, leader, proposing};
 
 use crate::homes::{homes, running};
 
-/// Votes for no block of another leader, and asks all the time for the round that it leads itself.
+/// A Byzantine node that never votes for another leader's block, and always requests to skip to the round that it leads.
 #[derive(Debug)]
 struct Usurper {
     nodes: usize,
@@ -110,7 +110,7 @@ fn two_near_liars_among_seven_gain_no_block() {
 #[test]
 fn a_liar_gains_no_block_by_an_honest_node_that_is_slow_to_check_it() {
     let mut world = running(Settings { takes_builders: false, head_ms: None, ..near(4, 0) }, 0);
-    // Without head events each node asks its beacon node for a block's parent.
+    // Without head events, each node queries its beacon node for a block's parent.
     world.nodes[3].beacon.delay_ms = 700;
     world.corrupt(1, Box::new(Usurper { nodes: 4 }));
     assert_eq!(blocks_by_builder(&mut world)[1], 3);

@@ -54,7 +54,7 @@ fn an_old_peer_gets_a_commit_with_its_value_whenever_it_connects_and_however_the
             let (value, mut all) = (node.vote(SLOT, 0), Outputs(Vec::new()));
             for event in &order {
                 match event {
-                    // What was sent on the former connection is lost.
+                    // Anything sent on the previous connection is lost.
                     Event::Downgrade => all = downgrade(&mut node),
                     Event::Prepares => {
                         for peer in 1..4 {

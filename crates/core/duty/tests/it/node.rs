@@ -146,13 +146,13 @@ impl Node {
         Outputs(all)
     }
 
-    /// The beacon node tells the duties of the epoch.
+    /// Delivers the epoch's duties from the beacon node.
     pub(crate) fn resolve(&mut self, epoch: u64) -> Outputs {
         let duties = self.chain.duties(Epoch(epoch));
         self.step(Input::Resolved(duties))
     }
 
-    /// The validator client asks.
+    /// Delivers a request from the validator client.
     pub(crate) fn request(&mut self, query: ClientQuery) -> Outputs {
         self.requests += 1;
         self.step(Input::Query { request: RequestId(self.requests), query })
@@ -172,7 +172,7 @@ impl Node {
         self.chain.value(duty, &what, &beacon).expect("the beacon node is up")
     }
 
-    /// The own beacon node answers what it would have the cluster agree on.
+    /// Delivers the local beacon node's value for the duty.
     pub(crate) fn fetched(&mut self, duty: Duty, value: &Value) -> Outputs {
         let value = value.clone();
         self.step(match duty.kind {
@@ -363,7 +363,7 @@ impl Outputs {
         })
     }
 
-    /// What the ledger is asked to permit.
+    /// Returns the permit requests sent to the ledger.
     pub(crate) fn permits(&self) -> Vec<&Request> {
         self.all(|output| if let Output::Permit { request, .. } = output { Some(request) } else { None })
     }

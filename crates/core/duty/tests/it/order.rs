@@ -189,7 +189,7 @@ fn a_ledger_that_cannot_write_shows_nothing_and_is_retried() {
     assert_eq!(shown(&node.carry_out(&again)), Some(data(&value)));
 }
 
-/// Peers tell that another process of this node has signed for that target, which the ledger did not know.
+/// Has peers report that another process of this node signed for target epoch 1, which the ledger did not know.
 fn taken_back(node: &mut Node, keys: impl IntoIterator<Item = GroupKey>) -> Outputs {
     let seen =
         Watermark { vote: Some(AttestationEpochs { source: Epoch(0), target: Epoch(1) }), block: None };

@@ -24,7 +24,7 @@ enum Stuck {
     Following,
     /// A ledger that could not write.
     Ledger,
-    /// Workers that do not answer.
+    /// The workers do not respond.
     Workers,
 }
 
@@ -60,7 +60,8 @@ fn stuck(fork: Fork, kind: DutyKind, stage: Stuck) -> (Scene, Sample) {
     (scene, sample)
 }
 
-/// Every request has its one answer, every seat of the duty that was expected has its one report, and nothing of it is held.
+/// Asserts that every request got exactly one response, every expected assignment got exactly one report, and the engine holds nothing more
+/// for the duty.
 fn assert_all_has_ended(scene: &Scene, sample: &Sample, what: &str) {
     let mut responded: Vec<u64> = Vec::new();
     let (mut expected, mut reported) = (0, 0);
@@ -140,7 +141,7 @@ fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_sig
         vote: Some(AttestationEpochs { source: Epoch(0), target: Epoch(1) }),
         block: Some(Slot(9)),
     };
-    // Without a peer nothing is told. With one the floors are due but the clock is not confirmed. With two the ledger fails.
+    // With no peer, nothing is reported. With one, the floors are due but the clock is not confirmed. With two, the ledger fails.
     for (peers, delay_ms) in (0..3).flat_map(|peers| [0, 3_600_000].map(|delay_ms| (peers, delay_ms))) {
         let mut scene = Scene::started(Fork::Fulu, SLOT, |config| config.trusts_ledger = false);
         scene.hold_back(Responder::Ledger);

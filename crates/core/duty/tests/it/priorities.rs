@@ -9,7 +9,7 @@ fn vectors() -> Value {
     serde_json::from_slice(&test_inputs::dvspec_suite("priority_scoring.json")).expect("the vectors are JSON")
 }
 
-/// Any injective function will do: the vectors do not tell an order of topics.
+/// Any injective function will do, because the test vectors do not specify an order of topics.
 fn topic_hash(topic: &str) -> [u8; 32] {
     sim::world::fake::hash(&[topic.as_bytes()])
 }

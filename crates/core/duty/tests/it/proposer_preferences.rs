@@ -1,4 +1,4 @@
-//! What proposers ask of builders: signed ahead of the slot, and again when a reorganisation changes what it depends on.
+//! Tests of proposer preferences for builders: they are signed ahead of the slot, and again when a reorg changes what they depend on.
 
 use cluster::GroupKey;
 use duty::{Duty, DutyKind, EngineEvent, Output, Publication, Reason, Signed, Submission};

@@ -1,4 +1,5 @@
-//! What a node tells its operator of each duty: who had it, what became of it, and how much is held meanwhile.
+//! Tests of what a node reports to its operator about each duty: which validators had it, its outcome, and how much state is held
+//! meanwhile.
 
 use duty::{ClientQuery, Duty, DutyKind, EngineEvent, Holdings, Reason, Tally};
 use eth::{CommitteeIndex, Slot};

@@ -1,4 +1,4 @@
-//! Which answers of beacon nodes count, and what the engine does about wrong clocks and at the end of an epoch.
+//! Tests of which beacon node responses are accepted, and how the engine handles wrong clocks and the end of an epoch.
 
 use cluster::GroupKey;
 use duty::beacon_nodes::Role;

@@ -145,8 +145,8 @@ fn a_cluster_that_restarts_as_a_whole_aggregates_again_when_its_clients_retry() 
 
 #[test]
 fn a_node_restarted_while_another_is_dead_votes_for_aggregates_at_once() {
-    // Its own share of the proofs is lost, and the two it is told are too few to tell who aggregates. It judges what
-    // the others propose all the same, and its client knows its proofs.
+    // The restarted node has lost its share of the proofs, and the two that it receives are too few to determine who aggregates. It still
+    // validates what the others propose, and its client knows its proofs.
     let mut world = World::new(Settings { committee_length: 31, ..Settings::default() });
     world.run_until_slot(9);
     world.crash(3);

@@ -9,7 +9,7 @@ use slashing::Watermark;
 
 const NODE: usize = 2;
 
-/// A cluster of so many nodes. All but the third are of Charon and cannot tell what they saw.
+/// Creates a cluster of `nodes` nodes. All but the third run Charon, and cannot report the signatures that they have seen.
 fn among_charon_nodes(seed: u64, nodes: usize) -> World {
     let mut world = World::new(Settings { seed, nodes, propose_every: 1, ..Settings::default() });
     for node in (0..nodes).filter(|node| *node != NODE) {

@@ -1,4 +1,4 @@
-//! What a node remembers of its peers' signatures, what they tell of its own, and what it makes of either.
+//! Tests of the rollback check: what a node records of its peers' signatures, what they report of its own, and how it acts on both.
 
 use cluster::GroupKey;
 use duty::{
@@ -28,7 +28,7 @@ fn reply(node: &Node, seen: Option<Watermarks>, duplicate: Option<InstanceId>) -
     WatermarkReply { at: node.now, seen, since: Some(Time(-1)), linked_since: Some(Time(-1)), duplicate }
 }
 
-/// The peer answers that it has seen that.
+/// Has the peer reply that it has seen these signatures from this node.
 fn reports(node: &mut Node, peer: u8, seen: impl Into<Watermarks>) -> Outputs {
     let reply = reply(node, Some(seen.into()), None);
     node.step(Input::WatermarkReply { from: PeerIndex(peer), reply })
@@ -62,7 +62,7 @@ fn what_a_previous_process_has_seen_of_its_peers_is_remembered() {
     assert_eq!(*node.engine.peer_watermarks(), expected, "of its peers, and of its own validators");
     assert_eq!(node.engine.holdings().peer_watermarks, 2);
 
-    // A vote of the second peer raises what is kept of it; the peer that asks is told its own.
+    // An attestation from the second peer raises its watermark. A querying peer gets its own watermarks back.
     node.at(10, 4_500);
     let duty = node.chain.attesters(Slot(10))[1];
     let vote = vote_of(data(&node.vote(10, 0)), &duty);
@@ -234,7 +234,7 @@ fn a_node_that_cannot_have_signed_before_queries_nobody() {
     assert_eq!(withholds(1, 1), None, "there is nobody else");
 }
 
-/// A process of a peer that asks, and repeats the time of the last answer.
+/// Delivers a query from one of the peer's processes, which echoes the timestamp of the last reply.
 fn requests(node: &mut Node, peer: u8, number: u8, echo: Option<Time>) -> Outputs {
     let instance = InstanceId { began: Time(number.into()), nonce: [number; 16] };
     let query = WatermarkQuery { instance, echo, wants_watermarks: false };
@@ -322,7 +322,7 @@ fn a_node_that_was_away_for_a_slot_at_most_has_received_everything() {
     }
 }
 
-/// Since when the node tells the peer that it is linked, when that asks at this moment.
+/// Returns the `linked_since` in the node's reply to a query that the peer sends at this time.
 fn linked_since(node: &mut Node, peer: u8, (slot, ms): (u64, i64)) -> Option<Time> {
     node.now = node.time(slot, ms);
     requests(node, peer, 1, None).0.into_iter().find_map(|output| match output {

@@ -179,7 +179,7 @@ fn an_operator_who_vouches_for_the_ledger_need_not_wait() {
     assert!(world.has_signed(NODE, attesting(10)));
 }
 
-/// The liar answers with watermarks that it makes up.
+/// A Byzantine node that replies with made-up watermarks.
 #[derive(Debug)]
 struct InventedWatermarks(Option<Watermark>);
 
@@ -232,7 +232,7 @@ fn a_liar_among_the_witnesses_cannot_silence_a_node_beyond_the_running_epoch() {
     }
 }
 
-/// The liar tells what it has seen only from that slot on, and then claims votes and a block of the present.
+/// A Byzantine node that withholds its watermarks until this slot, and then claims to have seen current attestations and a block.
 #[derive(Debug)]
 struct LateClaim(u64);
 

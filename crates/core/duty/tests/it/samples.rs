@@ -26,7 +26,7 @@ pub(crate) struct Sample {
     pub(crate) duty: Duty,
     /// What is agreed on, if anything.
     pub(crate) value: Option<Value>,
-    /// What is signed, one item for each seat.
+    /// The messages to sign, one for each assignment.
     pub(crate) signed: Vec<(GroupKey, Signed)>,
 }
 
@@ -136,7 +136,7 @@ impl Sample {
         self.value.as_ref().expect("the kind is agreed on")
     }
 
-    /// What a validator client asks in order to get the value. None where it needs to ask nothing.
+    /// Returns the query with which a validator client gets the value, or `None` if the duty needs no query.
     pub(crate) fn query(&self, node: &Node) -> Option<ClientQuery> {
         let slot = self.duty.slot;
         let (key, signed) = self.signed.first()?;
@@ -144,7 +144,7 @@ impl Sample {
             Signed::Attestation { committee, .. } => {
                 Some(ClientQuery::AttestationData { slot, committee: *committee })
             }
-            // The client asks for the payload once it has got the block.
+            // The client requests the payload once it has the block.
             Signed::Block(_) | Signed::Payload { .. } => {
                 let reveal = Signed::Randao { epoch: node.spec.epoch_of(slot) };
                 Some(ClientQuery::Block { slot, randao_reveal: node.partial(0, key, reveal).signature })

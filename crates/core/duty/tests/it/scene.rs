@@ -1,5 +1,5 @@
-//! A node with all that answers it: beacon node, ledger and workers. They answer without any time passing, so a test sees whether
-//! the engine reacts in the step that allows it or only at a later timer. Each of them can be held back.
+//! A test harness: a node with everything that responds to it (beacon node, ledger and workers). They respond without any time passing, so
+//! a test sees whether the engine reacts in the first possible step or only on a later timer. Each of them can be held back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,12 +20,12 @@ use sim::world::{Settings, leader};
 use crate::node::{Node, Outputs, said, settings, spec};
 use crate::samples::{Sample, due_ms, prerequisites};
 
-/// Who answers an output of the engine.
+/// The component that responds to an output of the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Responder {
-    /// The beacon node, when it is asked for a value.
+    /// The beacon node, for a request for a value.
     Values,
-    /// The beacon node, when it is asked about a block.
+    /// The beacon node, for a query about a block.
     Blocks,
     Ledger,
     Workers,
@@ -51,7 +51,7 @@ pub(crate) struct Scene {
     pub(crate) beacon: Beacon,
     /// What the engine has put out, but for that which waits.
     pub(crate) log: Outputs,
-    /// What waits for a party that is held back.
+    /// The outputs that are waiting for a held-back responder.
     pub(crate) waiting: Outputs,
     held_back: BTreeSet<Responder>,
 }
@@ -88,13 +88,13 @@ impl Scene {
         (scene, sample)
     }
 
-    /// The beacon node tells the duties of the running epoch and the next two.
+    /// Delivers the duties of the current epoch and the next two from the beacon node.
     pub(crate) fn learn_duties(&mut self) {
         let epoch = self.node.spec.epoch_of(self.node.engine.slot_at(self.node.now)).0;
         (epoch..epoch + 3).for_each(|epoch| self.with(|node| node.resolve(epoch)));
     }
 
-    /// Does something to the node, and has everything answered that follows from it.
+    /// Runs `action` on the node, and responds to all the outputs that follow from it.
     pub(crate) fn with(&mut self, action: impl FnOnce(&mut Node) -> Outputs) {
         let outputs = action(&mut self.node);
         self.waiting.0.extend(outputs.0);
@@ -134,13 +134,13 @@ impl Scene {
         self.held_back.insert(responder);
     }
 
-    /// The party answers what has waited for it, and from now on at once.
+    /// Stops holding back the responder: it handles its waiting outputs, and responds immediately from now on.
     pub(crate) fn release(&mut self, responder: Responder) {
         self.held_back.remove(&responder);
         self.with(|_| Outputs(Vec::new()));
     }
 
-    /// The parties answer what has waited for them, each time the one that `choose` picks among so many. They go on being held back.
+    /// Responds to all waiting outputs. `choose` gets the number left, and picks the next one. The responders remain held back.
     pub(crate) fn respond_to_waiting(&mut self, mut choose: impl FnMut(usize) -> usize) {
         while !self.waiting.0.is_empty() {
             let output = Outputs(vec![self.waiting.0.remove(choose(self.waiting.0.len()))]);
@@ -189,7 +189,7 @@ impl Scene {
         self.with(|node| node.receive(duty, said(Kind::Commit, peer, 1, Some(value.hash)), &[value]));
     }
 
-    /// The sets in which a node sends these signatures. A validator's second seat needs a second set.
+    /// Returns the sets in which a node sends these signatures. A validator's second assignment needs a second set.
     pub(crate) fn sets_of(&self, peer: u8, duty: Duty, signed: &[(GroupKey, Signed)]) -> Vec<PartialSet> {
         let mut sets: Vec<PartialSet> = Vec::new();
         for (key, signed) in signed {
@@ -210,14 +210,14 @@ impl Scene {
         }
     }
 
-    /// The validator client asks for the sample's value, if its kind has a question.
+    /// Has the validator client request the sample's value, if that kind of duty has a query.
     pub(crate) fn client_requests(&mut self, sample: &Sample) {
         if let Some(query) = sample.query(&self.node) {
             self.with(|node| node.request(query));
         }
     }
 
-    /// The validator client signs the sample, one request for each seat.
+    /// Has the validator client sign the sample, with one request for each assignment.
     pub(crate) fn client_signs(&mut self, sample: &Sample) {
         for (key, signed) in &sample.signed {
             let signature = self.node.partial(0, key, signed.clone()).signature;
@@ -286,7 +286,7 @@ impl Scene {
         self.with(|node| node.submit(submission));
     }
 
-    /// A peer that has listened since before genesis tells what it has seen of this node.
+    /// Has a peer that has been recording since before genesis report the signatures that it has seen from this node.
     pub(crate) fn peer_reports(&mut self, peer: u8, seen: Watermarks) {
         let reply = WatermarkReply {
             at: self.node.now,
@@ -315,7 +315,7 @@ impl Scene {
         })
     }
 
-    /// How often the ledger was asked to permit the duty.
+    /// Returns how many permit requests the ledger received for the duty.
     pub(crate) fn permits(&self, of: Duty) -> usize {
         self.outputs().filter(|output| matches!(output, Output::Permit { duty, .. } if *duty == of)).count()
     }
@@ -333,7 +333,7 @@ impl Scene {
         self.log.sent().iter().filter(|set| set.duty == of).map(|set| set.partials.len()).sum()
     }
 
-    /// For how many seats the duty is done: its signature is published, or complete if it only serves another duty.
+    /// Returns how many of the duty's assignments are done: the signature is published, or complete if it only serves another duty.
     pub(crate) fn done(&self, of: Duty) -> usize {
         let serves = matches!(
             of.kind,

@@ -37,7 +37,7 @@ fn go_to(scene: &mut Scene, slot: u64, ms: i64) {
     scene.learn_duties();
 }
 
-/// These peers say which other process of this node they hear, if any.
+/// Has these peers report the other process of this node that they see, if any.
 fn report(scene: &mut Scene, peers: &[u8], duplicate: Option<InstanceId>) {
     for peer in peers {
         let reply = WatermarkReply {
@@ -65,7 +65,7 @@ fn signs(scene: &mut Scene, kind: DutyKind) -> bool {
     scene.sent(sample.duty) > 0
 }
 
-/// Whether the node's latest query asks the peer what it has seen.
+/// Whether the node's latest query to the peer requests its watermarks.
 fn requests(scene: &Scene, peer: u8) -> bool {
     let latest = scene.log.0.iter().rev().find_map(|output| match output {
         Output::WatermarkQuery { to, query } if to.0 == peer => Some(query.wants_watermarks),
@@ -81,7 +81,7 @@ fn older_process_comes_and_goes(scene: &mut Scene, epoch: u64, responses_meanwhi
     report(scene, &[1, 2], Some(OLDER));
     assert_eq!(scene.node.engine.withholds(), Some(Reason::RunTwice), "epoch {epoch}");
     if responses_meanwhile {
-        // These answers say nothing of what the other process signs afterwards.
+        // These replies do not cover what the other process signs afterwards.
         (1..4).for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
         report(scene, &[1, 2], Some(OLDER));
     }
@@ -105,7 +105,7 @@ fn each_time_an_older_process_has_gone_the_node_learns_anew_what_it_has_signed()
         for (epoch, slow) in EPISODES.into_iter().zip([3, 1, 2]) {
             older_process_comes_and_goes(&mut scene, epoch, responses_meanwhile);
             assert!(!signs(&mut scene, DutyKind::Attester), "epoch {epoch}: nobody has answered");
-            // Only the slow peer has seen the other process's votes. It answers within the second that all peers get.
+            // Only the slow peer has seen the other process's attestations. It replies within the one-second grace period.
             (1..4).filter(|peer| *peer != slow).for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
             scene.wait(999);
             assert_eq!(scene.log.permits().len(), 0, "epoch {epoch}: the third peer is waited for");
@@ -200,7 +200,8 @@ fn the_reports_of_single_peers_at_different_times_do_not_add_up() {
 fn a_peer_that_runs_twice_again_is_reported_again_and_one_that_restarts_never() {
     let mut scene = running(false);
     let process = |number: u8| InstanceId { began: Time(number.into()), nonce: [number; 16] };
-    // Each process asks twice a slot and repeats the time of the last answer. Whether one of them is told of another.
+    // Each process queries twice a slot and echoes the last reply's timestamp. Returns whether any reply reports a duplicate, and how often
+    // that was logged.
     let run = |scene: &mut Scene, processes: &[u8]| {
         let mut echo = None;
         scene.log.0.clear();

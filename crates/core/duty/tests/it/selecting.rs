@@ -126,7 +126,7 @@ fn a_proof_that_is_completed_during_the_request_is_not_forgotten() {
     let key = sim::world::fake::key;
     let contributing = of_kind(10, DutyKind::SyncContribution);
     let proving = of_kind(10, DutyKind::PrepareSyncContribution);
-    // Each case has the time of the response, and the seats in the request that follows.
+    // Each case has the time of the response, and the assignments in the request that follows.
     for (responded_ms, requested_again) in [(8_020, vec![2]), (9_000, vec![])] {
         let mut node = Node::before(10);
         for peer in (1..4).map(qbft::PeerIndex) {
@@ -199,7 +199,7 @@ fn who_aggregates_nothing_is_informed_at_once() {
     }
 }
 
-/// The own client asks for the complete proof of a validator on duty in that slot.
+/// Has the local client request the complete proof of a validator on duty in the slot.
 fn request_selection(node: &mut Node, slot: u64) -> Outputs {
     let duty = node.chain.attesters(Slot(slot))[0];
     let proof = node.partial(0, &GroupKey(duty.pubkey), selection(&duty)).signature;

@@ -7,7 +7,7 @@ use sim::world::chain::validator_index;
 use sim::world::client::{Client, ClientAction};
 use sim::world::{Settings, World, of_kind};
 
-/// A world in which clients ask for selections only when they are told to.
+/// Creates a world in which clients request selections only when the test triggers it.
 fn on_demand(settings: Settings) -> World {
     let mut world = World::new(Settings { sync_members: 0, ..settings });
     world.nodes.iter_mut().for_each(|node| node.client = Client::Absent);
@@ -59,7 +59,7 @@ fn the_same_query_is_served_from_memory() {
     world.nodes[0].memory.selections.clear();
     send_request(&mut world, 0, 8..16);
     assert_eq!(known_proofs(&world, 0), 8, "at once, and though nobody else is there");
-    // Nobody asked on node 3, but the peers' partial signatures are there, and complete.
+    // Node 3 has had no request, but the peers' partial signatures have arrived and are enough to complete the proofs.
     send_request(&mut world, 3, 8..16);
     assert_eq!(known_proofs(&world, 3), 8);
 }
@@ -120,7 +120,7 @@ fn who_aggregates_is_derived_from_the_complete_proof() {
         };
         on_duty.iter().map(query).collect::<Vec<_>>()
     };
-    // The next epoch's committees are told two slots before it begins.
+    // The next epoch's committees arrive two slots before it starts.
     world.run_until_slot(7);
     for node in 0..4 {
         let queries = requested(&world, node);

@@ -67,7 +67,8 @@ fn a_block_is_made_with_a_round_trip_of_more_than_a_second() {
     assert!((3..8).all(|slot| world.is_on_chain(proposing(slot))));
 }
 
-/// The nearest quorum has the liar, so the round trips explain no wait. Only grown patience lets the far node's vote count.
+/// The nearest quorum includes the Byzantine node, so the round-trip times justify no longer wait. The far node's vote only counts once the
+/// timeout has grown.
 #[test]
 fn a_timeout_that_a_far_node_has_needed_is_remembered() {
     let mut world = slow(Settings { far_node: Some((3, 1_000)), ..apart(4, 20) }, 0);
@@ -75,7 +76,7 @@ fn a_timeout_that_a_far_node_has_needed_is_remembered() {
     (0..4).for_each(|node| world.nodes[node].beacon.head = node as u8 % 2);
     world.run_until_slot(20);
     let rounds: Vec<Option<u64>> = (3..15).map(|slot| world.decided_in(0, attesting(slot))).collect();
-    // The first instances run the quick timer until patience has grown, and decide in the second period of the slow one.
+    // The first instances use the quick timer until the timeout has grown, and decide in the second period of the slow one.
     assert!(rounds[0] > Some(13), "{rounds:?}");
     assert!(rounds[2..].iter().all(|round| matches!(round, Some(2 | 3))), "{rounds:?}");
 }

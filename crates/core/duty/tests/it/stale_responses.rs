@@ -1,4 +1,4 @@
-//! An answer that is older than the announced head is no answer, with one beacon node as with several.
+//! Tests that a response older than the announced head is ignored, whether there is one beacon node or several.
 
 use std::sync::Arc;
 

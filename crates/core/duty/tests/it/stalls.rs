@@ -1,4 +1,4 @@
-//! Parts of a node that pause while time goes on, and then answer in any order.
+//! Tests in which parts of a node stall while time passes, and then respond in any order.
 
 use duty::{DutyKind, EngineEvent, Time};
 use qbft::Kind;
@@ -66,7 +66,7 @@ fn responses_of_a_part_that_was_stalled_beyond_a_dutys_end_release_nothing_and_c
     }
 }
 
-/// The leaders of two rounds propose different values, and all answers about both are still out when the second is the current one.
+/// The leaders of two rounds propose different values, and all responses about both are still pending when the second round is current.
 #[test]
 fn responses_about_an_earlier_round_count_for_its_value_in_whatever_order_they_come() {
     for (fork, kind) in agreed_kinds().filter(|(_, kind)| kind.is_slashable()) {

@@ -147,7 +147,7 @@ fn whatever_happens_nothing_slashable_leaves_and_peace_brings_back_every_duty() 
         let (world, votes_from) = survive(seed);
         // The slot of the mending may be lost; the epoch's duties must be known in the next one.
         world.assert_no_vote_missed(votes_from..votes_from + 4);
-        // Who aggregates is asked at the beginning of an epoch: what was lost of that is lost until the next.
+        // Selections are requested at the start of an epoch, so any that were lost stay missing until the next epoch.
         world.assert_nothing_missed(NEXT_EPOCH..NEXT_EPOCH + 4);
         world.assert_nobody_waits();
     }

@@ -21,7 +21,7 @@ fn contributing(slot: u64) -> Duty {
     of_kind(slot, DutyKind::SyncContribution)
 }
 
-/// Why a node missed the duty, for each seat.
+/// Returns why a node missed the duty, for each assignment.
 fn missed(world: &World, node: usize, duty: Duty) -> Vec<Reason> {
     let report = |(_, event): &(_, EngineEvent)| match event {
         EngineEvent::Over(report) if report.duty == duty => report.missed,
@@ -57,7 +57,7 @@ fn nobody_signs_at_genesis_and_nobody_misses_it() {
 
 #[test]
 fn who_signs_the_genesis_all_the_same_is_accepted_and_accuses_nobody() {
-    // Prysm signs and asks for selections in slot 0, too.
+    // Prysm signs and requests selections in slot 0, too.
     let mut world = World::new(Settings::default());
     world.run_until(world.at(0, 3_000));
     let slot = Slot(0);
@@ -142,7 +142,8 @@ fn a_client_that_sees_no_head_is_reported_as_silent() {
     assert_eq!(missed(&world, 1, signing(12)), [Reason::ValidatorClientSilent; 3]);
 }
 
-/// The seats of the member with two subcommittees that contribute in slot 9, where peers read what they read.
+/// Returns the subcommittees in which the member with two of them contributes in slot 9, given which nodes accept several contributions per
+/// validator.
 fn assignments_of_two(reads_plurals: [Option<bool>; 4]) -> Vec<u64> {
     let mut world = World::new(Settings::default());
     for (node, reads) in reads_plurals.into_iter().enumerate() {
@@ -178,7 +179,7 @@ fn plural_contributions_are_for_clusters_that_read_them() {
 }
 
 /// Runs slot 9 with a leader that proposes one contribution for each validator, as Charon does in its first epoch. Validators 2 and 5
-/// aggregate in two subcommittees, and the one that the leader omits is listed under another validator. Returns the published seats.
+/// aggregate in two subcommittees, and the one that the leader omits is listed under another validator. Returns the published assignments.
 fn assignments_with_one_contribution_proposed_each(has_older_charon: bool) -> BTreeSet<Assignment> {
     let duty = contributing(9);
     let mut world = World::new(Settings { sync_members: 6, ..Settings::default() });

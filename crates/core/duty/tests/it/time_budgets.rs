@@ -203,7 +203,7 @@ fn a_second_beacon_node_may_build_until_400_ms_or_a_second_with_builders_and_100
         node.at(BLOCK, first_ms);
         let own = block(&node, Builds::Payload(None));
         responses(&mut node, 0, duty, &own);
-        // The leader proposes the same block by its hash, so the node judges it as soon as it has chosen its own.
+        // The leader proposes the same block by its hash, so the node validates it as soon as it has chosen its own.
         node.receive(duty, said(Kind::PrePrepare, 2, 1, Some(own.hash)), &[]);
         assert_eq!(
             first(&mut node, NEAR, is_proposed_or_consulted),

@@ -1,4 +1,4 @@
-//! With one of four nodes dead, a single lapse of another node's beacon node costs no duty and no reward for the head.
+//! Tests that with one of four nodes down, a single transient fault in another node's beacon node costs no duty and no head reward.
 
 use duty::ConsensusRules;
 use eth::Slot;
@@ -25,8 +25,8 @@ fn left_out(request: BeaconRequest) -> Option<&'static str> {
     }
 }
 
-/// Runs one cell, in which the leader of the block's round `dead` is dead, and that of round `lapsing` meets the lapse. Returns what was
-/// lost, or `None` if that node has not made the request.
+/// Runs one case, in which the leader of the block's round `dead` is down, and the leader of round `lapsing` hits the transient fault.
+/// Returns what was lost, or `None` if that node never made the request.
 fn losses(
     request: BeaconRequest,
     fault: TransientFault,

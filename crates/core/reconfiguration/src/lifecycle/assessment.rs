@@ -1,6 +1,5 @@
-//! A node uses its peers' cluster locks to answer three questions. Are restored key shares still valid? When may former shares be deleted?
-//! When is a peer's different lock a problem? See docs/protocol/rollback-check.md for the first question, and docs/protocol/changes.md for
-//! the others.
+//! Uses the peers' cluster locks to decide whether restored key shares are still valid (docs/protocol/rollback-check.md), when old key
+//! shares may be deleted, and when a peer's different lock is a problem (both in docs/protocol/changes.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +9,7 @@ use qbft::PeerIndex;
 /// An operator's confirmation of restored key shares expires after this many seconds, because the cluster may have changed by then.
 pub const CONFIRMATION_S: u64 = 86_400;
 
-/// The minimum number of epochs for which former key shares are kept. This gives operators about a day to notice problems with the new
-/// shares.
+/// The minimum number of epochs for which old key shares are kept. This gives operators about a day to spot problems with the new shares.
 pub const KEPT_EPOCHS: u64 = 256;
 
 /// Two nodes may use different cluster locks for this many slots before a warning is given. The delay is needed because nodes restart at
@@ -24,7 +22,7 @@ pub enum PeerLock {
     /// The peer is not connected, or has not reported yet.
     #[default]
     Unknown,
-    /// This node's lock.
+    /// The peer runs the same lock as this node.
     Same,
     /// A different lock, which may have the same key shares and differ only in its validators.
     Other,
@@ -49,7 +47,7 @@ pub(super) struct Comparison {
 
 impl Comparison {
     /// Whether this node and the peer have used different cluster locks for longer than restarts can explain. If so, one of the two nodes
-    /// has missed a change. That node lacks the new key shares and receives no suggestions.
+    /// has missed a change. That node is missing the new key shares and receives no suggestions.
     pub(super) fn is_overdue(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
@@ -71,7 +69,7 @@ impl Comparison {
 }
 
 /// Whether the cluster still uses the key shares of a restored node. Nodes with newer shares might be offline, so the doppelganger check
-/// alone cannot answer this.
+/// alone cannot determine this.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
     /// The cluster still uses these key shares. Either this node's operator or all peers have confirmed that. A peer confirms it if the
@@ -81,12 +79,12 @@ pub enum RestoredShares {
     Confirmed,
     /// These peers have not confirmed that our shares are current. Empty in a one-operator cluster, where the user confirms by hand.
     Unconfirmed(Vec<PeerIndex>),
-    /// These operators, more than f, report other key shares.
+    /// More than f operators, listed here, report different key shares.
     Replaced(Vec<PeerIndex>),
 }
 
 impl RestoredShares {
-    /// Decides whether the cluster still uses the key shares that were restored from a backup. `peers` tells which lock each peer runs.
+    /// Decides whether the cluster still uses the key shares that were restored from a backup. `peers` holds the lock that each peer runs.
     /// `confirmed_at` is when this node's operator confirmed the shares. Times are Unix seconds.
     ///
     /// The shares count as replaced if more than f peers announce key shares that this node has never had. Here, f is the number of faulty
@@ -124,7 +122,7 @@ impl RestoredShares {
     }
 }
 
-/// What this node knows about one operator's key shares for the present lock: whether they work, and whether they are backed up.
+/// What this node knows about one operator's key shares for the current lock: whether they work, and whether they are backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
     /// The lock that the operator's node runs.
@@ -137,10 +135,10 @@ pub(super) struct Holder {
     pub(super) has_attested: Option<bool>,
 }
 
-/// What an operator must still prove before the former key shares may be deleted.
+/// What an operator must still prove before the old key shares may be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
-    /// The operator's node has not shown that it runs the present lock.
+    /// The operator's node has not shown that it runs the current lock.
     Lock,
     /// The operator has not reported a backup.
     Backup,
@@ -148,7 +146,7 @@ pub enum Lack {
     Signatures,
 }
 
-/// Whether a node may delete its former key shares. They are the only fallback if too many of the new shares get lost.
+/// Whether a node may delete its old key shares. They are the only fallback if too many of the new shares get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retention {
     /// Keep the old key shares. Some operators have not yet proved that their new shares work and are backed up. For each missing proof,
@@ -161,8 +159,8 @@ pub enum Retention {
 }
 
 impl Holder {
-    /// Returns the first thing that this holder still lacks: the present lock, a backup, or the ability to sign. The holder needs all three
-    /// before the old key shares can be deleted.
+    /// Returns the first thing that this holder is still missing: the current lock, a backup, or the ability to sign. The holder needs all
+    /// three before the old key shares can be deleted.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);
@@ -179,10 +177,10 @@ impl Holder {
 }
 
 impl Retention {
-    /// Decides whether the former key shares may be deleted `now`. `last_epoch` is the last epoch in which they could sign. `holders`
+    /// Decides whether the old key shares may be deleted `now`. `last_epoch` is the last epoch in which they could sign. `holders`
     /// describes the new shares of each operator, including this node's operator.
     ///
-    /// The former shares stay for at least [`KEPT_EPOCHS`], and until every operator reports working shares and a backup.
+    /// The old shares are kept for at least [`KEPT_EPOCHS`], and until every operator reports working shares and a backup.
     ///
     /// Reports from only a threshold of operators would not be enough. A faulty operator may report new shares that it does not have. The
     /// cluster could then be left with too few new shares to sign.

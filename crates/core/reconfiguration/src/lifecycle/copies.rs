@@ -1,4 +1,4 @@
-//! Decides which spare copies of secrets the node makes and deletes: parcels, the recovery secret, and former key shares.
+//! Decides which spare copies of secrets the node creates and deletes: share bundles, the recovery secret, and old key shares.
 
 use eth::{Epoch, Root};
 use qbft::PeerIndex;
@@ -14,10 +14,10 @@ use crate::share_bundle::recipients_hash;
 const ATTESTED_EPOCHS: u64 = 2;
 
 impl Lifecycle {
-    /// Emits the actions that delete outdated *parcels* and make new ones. A parcel is an encrypted copy of key shares, which the peers
-    /// store.
+    /// Emits the actions that delete outdated *share bundles* and create new ones. A share bundle is an encrypted copy of key shares, which
+    /// the peers store.
     pub(super) fn maintain_bundles(&self, facts: &Facts<'_>, step: &mut Step) {
-        // If the next lock is unreadable, the peers' parcels for that lock would wrongly look outdated. So delete nothing.
+        // If the next lock is unreadable, the peers' share bundles for that lock would wrongly look outdated. So delete nothing.
         if is_next_lock_unreadable(facts.disk) {
             return;
         }
@@ -29,8 +29,8 @@ impl Lifecycle {
         if !are_all_still_needed {
             step.actions.push(Action::SweepBundles);
         }
-        // In this phase, the next lock was recovered from a backup or a parcel. Its keystores might not exist until the node switches to
-        // that lock. So make no parcel yet.
+        // In this phase, the next lock was recovered from a backup or a share bundle. Its keystores might not exist until the node switches
+        // to that lock. So do not create a bundle yet.
         if node_state.phase == Phase::RecoveredLock {
             return;
         }
@@ -39,9 +39,9 @@ impl Lifecycle {
         }
     }
 
-    /// Requests a new *parcel* if the existing one is missing or outdated. A parcel is an encrypted copy of this lock's key shares.
+    /// Requests a new *share bundle*, an encrypted copy of this lock's key shares, if the existing one is missing or outdated.
     ///
-    /// Each backup has a recovery key, and the parcel is encrypted to these keys. So adding or discarding a backup can make the parcel
+    /// Each backup has a recovery key, and the bundle is encrypted to these keys. So adding or discarding a backup can make the bundle
     /// outdated.
     fn request_bundle_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
@@ -50,7 +50,7 @@ impl Lifecycle {
             .iter()
             .find(|label| Some(&label.node) == node && label.generation.lock == lock);
         // Backups of `lock` already hold the shares, so they are normally not recipients. But a discarded backup can still decrypt an
-        // earlier parcel, so that parcel must be overwritten. If only backups of `lock` remain for the overwrite, they become the
+        // earlier bundle, so that bundle must be overwritten. If only backups of `lock` remain for the overwrite, they become the
         // recipients.
         let has_earlier_bundle = existing.is_some() || disk.has_bundle_at_peer;
         let recipients = disk.recovery_keys.recipients(lock, has_earlier_bundle);
@@ -64,7 +64,7 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the recovery secret once the restore is complete and at least `threshold` nodes use the present lock.
+    /// Deletes the recovery secret once the restore is complete and at least `threshold` nodes use the current lock.
     pub(super) fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;
@@ -81,11 +81,10 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the former key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
+    /// Deletes the old key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
     pub(super) fn delete_old_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
         let previous_last_epochs: &[Option<Epoch>] = &facts.disk.old_shares;
-        // Former key shares must be kept for a minimum time after their last epoch. If that epoch is unknown for any of them, delete
-        // nothing.
+        // Old key shares must be kept for a minimum time after their last epoch. If that epoch is unknown for any of them, delete nothing.
         if previous_last_epochs.iter().any(Option::is_none) {
             return;
         }

@@ -17,15 +17,15 @@ pub struct Facts<'a> {
     pub now: Time,
     /// The current time in Unix seconds.
     pub unix_s: u64,
-    /// What the node's directory held at the last reading.
+    /// The state of the node's data directory when it was last read.
     pub disk: &'a Disk,
     /// Proofs that this node's locks were replaced. Includes proofs that are not yet on disk.
     pub proofs: &'a ReplacementProofs,
-    /// All operators of the present lock, including this node's operator.
+    /// All operators of the current lock, including this node's operator.
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
     /// Whether a beacon node has reported that no validator is active.
     pub is_idle: bool,
-    /// The coming slots in which the cluster proposes, as far as they are known.
+    /// The known upcoming slots in which the cluster proposes a block.
     pub proposals: &'a BTreeSet<eth::Slot>,
     /// The slashed validators that the engine knows of. The engine halts signing because of them.
     pub slashed: &'a BTreeSet<ValidatorIndex>,
@@ -33,21 +33,21 @@ pub struct Facts<'a> {
     pub leaves_after: Option<Epoch>,
 }
 
-/// The present or the next lock of a node.
+/// The node's current or next cluster lock, reduced to what the lifecycle needs.
 #[derive(Clone, Debug)]
 pub struct OwnLock {
     /// The lock's hash, the hash of its key shares, and the public keys of its nodes.
     pub summary: LockSummary,
-    /// The lock's place in the sequence of the cluster's locks.
+    /// The lock's position in the sequence of the cluster's locks.
     pub generation: Generation,
     /// How many key shares it takes to sign.
     pub threshold: u64,
 }
 
-/// The lock that waits for the switch.
+/// The next cluster lock, which the node has yet to switch to.
 #[derive(Clone, Debug)]
 pub struct Next {
-    /// The lock.
+    /// The lock to switch to.
     pub lock: OwnLock,
     /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
@@ -70,7 +70,7 @@ pub struct StoredBrake {
 /// What the node lifecycle needs to know about the node's data directory.
 #[derive(Clone, Debug)]
 pub struct Disk {
-    /// The node state, as the marker files show it.
+    /// The node state, derived from the marker files.
     pub node_state: NodeState,
     /// The cluster lock to which the node will switch. `None` if there is no such lock, or if it cannot be read.
     pub next: Option<Next>,
@@ -80,21 +80,22 @@ pub struct Disk {
     pub is_ceremony_over: bool,
     /// The time at which the operator confirmed that the restored key shares are valid, in Unix seconds.
     pub confirmed_at: Option<u64>,
-    /// Whether the latest backup has all key shares of the present lock.
+    /// Whether the latest backup has all key shares of the current lock.
     pub has_backup: bool,
-    /// For each set of former key shares, the last epoch in which it could sign, if that epoch is known.
+    /// For each set of old key shares, the last epoch in which it could sign, if that epoch is known.
     pub old_shares: Vec<Option<Epoch>>,
-    /// The public keys of the node's backups.
+    /// The public recovery keys of the node's backups, to which its share bundles are encrypted.
     pub recovery_keys: RecoveryKeys,
     /// Whether the node was restored from a backup and has that backup's recovery secret.
     pub has_secret: bool,
     /// Whether the node has to restart to enter or leave its sandbox (confinement).
     pub needs_restart: bool,
-    /// The parcels of this node and of its peers.
+    /// The labels of the stored share bundles, both this node's and its peers'.
     pub share_bundles: Vec<Label>,
-    /// Whether a peer stores a parcel of this node. A restored node has lost its own copy, and knows of the parcel only from that peer.
+    /// Whether a peer stores a share bundle for this node. A restored node has lost its own copy, and knows of the bundle only from that
+    /// peer.
     pub has_bundle_at_peer: bool,
-    /// The pending exits that are signed with the present key shares, but not yet with the next lock's shares. The node signs these exits
+    /// The pending exits that are signed with the current key shares, but not yet with the next lock's shares. The node signs these exits
     /// again, unless the next lock lowers the threshold.
     pub uncarried_exits: BTreeSet<Exit>,
     /// The brake's files, or `None` if one of them cannot be read.
@@ -120,7 +121,7 @@ pub struct Operator {
     pub has_promised: bool,
     /// Whether the node has a backup with all its key shares.
     pub has_backup: bool,
-    /// Whether the operator's node reports that it cannot perform validator duties at present.
+    /// Whether the operator's node reports that it is currently unable to perform validator duties.
     pub is_unable: bool,
     /// The latest epoch for which the node has sent partial attestations.
     pub attested_in: Option<Epoch>,

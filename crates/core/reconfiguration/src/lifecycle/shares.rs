@@ -1,4 +1,5 @@
-//! The states of a node's key shares, and the operator's remedy for each. The status, the alerts and the commands all use these states.
+//! The states of a node's key shares, and what the operator has to do in each. The status, the alerts and the commands all use these
+//! states.
 
 use std::collections::BTreeMap;
 
@@ -24,17 +25,17 @@ pub enum SharesState {
     /// This node is in a ceremony, and its ledger has promised to sign nothing after this epoch. No operator is known to have finished the
     /// ceremony yet.
     Promised(Epoch),
-    /// This node is still in a ceremony that other operators have finished. The node does not have the new cluster lock yet. Its present
+    /// This node is still in a ceremony that other operators have finished. The node does not have the new cluster lock yet. Its current
     /// key shares expire after the given epoch.
     LacksLock(Epoch),
     /// The ledger refuses all blocks and attestations after this epoch, although this node is not in a ceremony. Either `phalanx edit` has
     /// set that limit, or the ledger comes from a backup that was made during a ceremony.
     PromisedElsewhere(Epoch),
-    /// The node has its next key shares, and switches to them by itself.
+    /// The node has its next key shares, and switches to them automatically after this epoch.
     HandingOver(Epoch),
     /// The cluster has removed this operator. The operator's shares sign until the end of this epoch.
     Removed(Epoch),
-    /// The cluster has made new key shares, which this node lacks.
+    /// The cluster has created new key shares that this node does not have.
     Behind(Epoch),
     /// More than f peers announce key shares that this node has never had. The field lists these peers. Nothing proves yet that this node's
     /// shares were replaced.
@@ -51,12 +52,13 @@ pub enum Fix {
     CopyLock,
     /// The key shares are set to expire, but no ceremony is running. The operator must do one of these:
     ///
-    /// - If `phalanx edit` has made a new lock, start a second node with that lock.
-    /// - If no new lock exists, cancel the expiry in the ledger, so that the present shares keep signing.
+    /// - If `phalanx edit` has created a new lock, start a second node with that lock.
+    /// - If no new lock exists, cancel the expiry in the ledger, so that the current shares keep signing.
     RunNewNode,
-    /// Restore a backup, so that the node fetches its new shares from a parcel. Without a backup, the cluster has to replace the operator.
+    /// Restore a backup, so that the node fetches its new shares from a share bundle. Without a backup, the cluster has to replace the
+    /// operator.
     Restore,
-    /// Ask the other operators, to find out whose key shares are newer. Each operator with the older shares must stop their node and
+    /// Contact the other operators to find out whose key shares are newer. Each operator with the older shares must stop their node and
     /// restore a backup.
     ContactOperators,
 }
@@ -64,7 +66,7 @@ pub enum Fix {
 /// The inputs of [`SharesState::assess`].
 #[derive(Clone, Copy, Debug)]
 pub struct SharesFacts<'a> {
-    /// How far a change has come at this node.
+    /// The progress of a cluster change on this node.
     pub phase: Phase,
     /// The epoch after which the ledger refuses to sign, if the ledger has stored such a limit.
     pub promised: Option<Epoch>,
@@ -79,7 +81,7 @@ pub struct SharesFacts<'a> {
 }
 
 impl SharesState {
-    /// Determines the state of the node's key shares. If the returned variant holds an epoch, the present shares may sign up to and
+    /// Determines the state of the node's key shares. If the returned variant holds an epoch, the current shares may sign up to and
     /// including that epoch.
     pub fn assess(facts: &SharesFacts<'_>) -> SharesState {
         // A completed suggestion has removed this operator from the cluster.

@@ -9,10 +9,10 @@ use super::assessment::{PeerLock, RestoredShares, Retention};
 use super::facts::{Exit, StoredBrake};
 use super::shares::SharesState;
 
-/// The result of a step.
+/// The result of one lifecycle step: the actions to execute, when to run next, and findings for the operator.
 #[derive(Debug, Default)]
 pub struct Step {
-    /// What is due now.
+    /// The actions that are due now.
     pub actions: Vec<Action>,
     /// The time at which the next step must run, even if no input has changed.
     pub wake: Option<Time>,
@@ -23,7 +23,7 @@ pub struct Step {
     pub findings: Findings,
 }
 
-/// What a node has to do.
+/// An action that the lifecycle requires the node to execute.
 ///
 /// Most actions are returned again by every step, until the facts show that the action has succeeded. So a failed action is retried. Some
 /// variants are documented as "not retried". These are returned only once for each occasion.
@@ -31,19 +31,19 @@ pub struct Step {
 pub enum Action {
     /// An action that touches key shares, the recovery secret or the slashing ledger.
     Keys(KeyAction),
-    /// Tell the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
+    /// Notify the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
     /// blocks. This action is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
-    /// Tell the engine which peers might know of newer key shares. If this node's shares were restored, attestations from these peers do
+    /// Send the engine the peers that might know of newer key shares. If this node's shares were restored, attestations from these peers do
     /// not prove that the shares are still valid. This action is sent whenever the set of peers changes. It is not retried.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next cluster lock. Use the same checks as at startup.
     VerifyNext,
-    /// Before a planned restart, ask the peers whether they can sign. This action is sent once for each attempt, and is not retried.
+    /// Before a planned restart, query whether the peers can sign. This action is sent once for each attempt, and is not retried.
     QueryPeers,
-    /// Stop, and start again with the same lock.
+    /// Restart the node with the same lock.
     Restart,
-    /// Delete the parcels that are not [kept](crate::share_bundle::Label::is_kept).
+    /// Delete the share bundles that are not [kept](crate::share_bundle::Label::is_kept).
     SweepBundles,
     /// Add these slashed validators to the brake's file.
     StoreBrake(BTreeSet<ValidatorIndex>),
@@ -59,19 +59,20 @@ pub enum KeyAction {
     Expire(Epoch),
     /// Sign these pending exits with the next lock's shares.
     CarryExits(BTreeSet<Exit>),
-    /// Make a parcel (an encrypted backup of key shares). Fields: the lock's hash, and the recovery keys to encrypt to.
+    /// Create a share bundle (an encrypted backup of key shares). Fields: the lock's hash, and the recovery keys to encrypt to.
     Seal(Root, Vec<String>),
-    /// Delete the former key shares.
+    /// Delete the old key shares.
     DeleteOldShares,
-    /// Delete the restored backup's recovery secret. Otherwise anyone who steals the disk could decrypt the parcels of future key shares.
+    /// Delete the restored backup's recovery secret. Otherwise anyone who steals the disk could decrypt the share bundles of future key
+    /// shares.
     ForgetSecret,
-    /// Stop, and start with the next lock.
+    /// Restart the node with the next lock.
     Switch,
-    /// Archive the key shares, and stop for good.
+    /// Archive the key shares, and stop the node permanently.
     Leave,
 }
 
-/// What a step has found out.
+/// What a lifecycle step has determined about the node's locks and key shares, for display to the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
     /// The state of the node's key shares.
@@ -85,8 +86,8 @@ pub struct Findings {
     /// Whether peers have been reporting newer key shares for at least a few seconds. The delay allows for nodes that switch at slightly
     /// different moments.
     pub are_shares_replaced: bool,
-    /// Whether the former key shares may be deleted. They must be kept for a minimum time after their last epoch. `None` if that epoch is
-    /// unknown, or if the node has no former shares.
+    /// Whether the old key shares may be deleted. They must be kept for a minimum time after their last epoch. `None` if that epoch is
+    /// unknown, or if the node has no old shares.
     pub retention: Option<Retention>,
     /// What this node is waiting to do, if anything: switch to the next lock, restart, or leave the cluster.
     pub waiting: Option<Waiting>,

@@ -1,4 +1,4 @@
-//! Decides how much to believe of the peers' claims about this node's earlier signatures. Up to f of the peers may lie.
+//! Decides how far to trust the peers' claims about this node's earlier signatures. Up to f of the peers may lie.
 
 use cluster::GroupKey;
 use eth::Epoch;

@@ -3,7 +3,7 @@
 use eth::{Epoch, Slot};
 use slashing::{AttestationEpochs, PreviousSignatures, Signable, Watermark};
 
-/// The chain's epoch and slot. The rollback check assumes that nothing later has been signed yet.
+/// The chain's current epoch and slot. The rollback check assumes that nothing later has been signed yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChainTime {
     pub(crate) epoch: Epoch,

@@ -1,4 +1,4 @@
-//! Tracks the write that raises the floors of the slashing ledger.
+//! Tracks the write that raises the slashing ledger's floors, the limits at or below which it refuses to sign.
 
 use qbft::Time;
 
@@ -7,11 +7,11 @@ use qbft::Time;
 pub(super) enum FloorWrite {
     /// No write is needed.
     Done,
-    /// A write has to begin at this time.
+    /// A write is scheduled to start at this time.
     Due(Time),
-    /// The ledger is writing.
+    /// A write is in progress.
     UnderWay,
-    /// The ledger is writing. The required floors have risen since that write began, so a second write must follow.
+    /// A write is in progress, but the required floors have risen since it started, so a second write must follow.
     UnderWayAndDue,
 }
 

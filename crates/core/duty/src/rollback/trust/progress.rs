@@ -1,4 +1,4 @@
-//! Tells the operator the progress of the rollback check, and when the node will start signing.
+//! Computes the progress of the rollback check, and when the node will start signing, for display to the operator.
 
 use eth::{Epoch, Slot};
 use qbft::{PeerIndex, Time};

@@ -3,29 +3,29 @@
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
 
-/// Why a ledger is trusted.
+/// Why the rollback check trusts this node's slashing ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TrustReason {
-    /// The chain has not begun: nothing can have been signed.
+    /// The chain has not reached genesis, so nothing can have been signed.
     BeforeGenesis,
     /// There are no other operators.
     Alone,
     /// The operator vouches for the ledger.
     Operator,
-    /// These peers reported what they have seen of this node.
+    /// These peers reported the signatures that they have seen from this node.
     Peers(Vec<PeerIndex>),
     /// Too few peers have replied, so the node has waited for two epochs. If the ledger has lost any signatures, they are now too old to
     /// affect a current duty.
     Waited,
 }
 
-/// What a node waits for while it does not trust its ledger.
+/// The progress of the rollback check while the node does not yet trust its ledger, and when signing will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
     /// How many peers have reported this node's signatures. A peer counts only if its link to this node began at least one epoch before the
     /// rollback check.
     pub response_count: usize,
-    /// How many peers must have answered for the ledger to be trusted.
+    /// How many peers must respond for the ledger to be trusted.
     pub needed: usize,
     /// Whether peers' clocks and the beacon node's head have confirmed the time.
     pub is_time_confirmed: bool,

@@ -11,7 +11,7 @@ const EPOCH_NS: i64 = 8 * SLOT_NS;
 
 /// A moment in the middle of epoch 10, when the node starts.
 const START: Time = Time(83 * SLOT_NS);
-/// So much later nobody's answer is waited for any more.
+/// The grace period, after which the node stops waiting for the remaining peers' responses.
 const GRACE: i64 = SLOT_NS / 12;
 /// When peers began that have been there for long.
 const LONG_AGO: Time = Time(0);
@@ -204,7 +204,7 @@ fn nothing_is_signed_nor_stored_before_the_time_is_confirmed() {
     }
 }
 
-/// A former process that ended in the last slot of epoch 10 may have voted in epoch 11.
+/// A previous process that ended in the last slot of epoch 10 may have attested in epoch 11.
 #[test]
 fn what_the_chain_may_still_take_is_ruled_out_before_the_ledger_is_trusted() {
     let started = 4 * SLOT_NS;
@@ -367,7 +367,7 @@ fn the_operator_is_shown_from_when_on_the_node_signs() {
     };
     assert_eq!(reported(3, 1, 83), (2, 85, 11, 13), "the limits end in the middle of epoch 12");
     assert_eq!(reported(3, 1, 87), (2, 89, 12, 13), "the next slot is of the next epoch");
-    // Where no node may be faulty, a former process has two epochs to end.
+    // If the cluster tolerates no faulty node, the previous process is given two epochs to end.
     assert_eq!(reported(2, 0, 83), (1, 99, 12, 14));
     assert_eq!(reported(2, 0, 87), (1, 103, 13, 14));
 

@@ -1,4 +1,4 @@
-//! Judgements of blocks.
+//! Tests of block validation.
 
 use super::*;
 
@@ -245,7 +245,7 @@ fn a_block_on_another_payload_than_the_own_is_refused_unless_the_own_block_is_th
     };
     let refuse = Validity::Refuse(Reason::ParentPayloadDropped);
     let accept = Validity::Accept;
-    // The judgements are those at first, after an honest peer's vote, and after the strict rounds.
+    // The expected results are: initially, after an honest peer's vote, and after the strict rounds.
     for (alternative, validities) in [
         (own(0, 0, Some(true)), [accept, accept, accept]),
         (own(0, 1, Some(true)), [refuse, refuse, accept]),

@@ -1,4 +1,4 @@
-//! The rules, in a cluster of four whose operator 0 asks.
+//! Tests of the assessment rules, as seen by operator 0 in a cluster of four.
 
 use super::PeerLock::{Other, OtherShares, Same, Unknown};
 use super::*;
@@ -35,7 +35,7 @@ fn a_single_operator_has_to_confirm_and_that_holds_for_a_day() {
 
 const SAFE: Holder = Holder { lock: Same, has_backup: true, is_unable: false, has_attested: Some(true) };
 
-/// The former shares have ended with epoch 10.
+/// Assesses the retention of old key shares whose last epoch was 10.
 fn retention(last: Holder, now: u64) -> Retention {
     Retention::assess(&(0..).map(PeerIndex).zip([SAFE, SAFE, SAFE, last]).collect(), Epoch(10), Epoch(now))
 }
