@@ -1,19 +1,20 @@
-//! The brake: once a validator of the cluster is slashed, the node does no duty until its operator has looked into it. Exits go on.
+//! The brake: once one of the cluster's validators is slashed, the node stops all duties until its operator has investigated. Exits still
+//! work.
 //!
-//! Whatever has got one validator slashed probably has the keys of the others too, and their duties come within the epoch.
+//! Whatever got one validator slashed probably has the other validators' keys too, and their duties are due within the epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eth::ValidatorIndex;
 use qbft::{PeerIndex, Time};
 
-/// The most validators that a report names. One is enough to engage the brake.
+/// The maximum number of slashed validators in a report to peers. One is enough to engage the brake.
 pub const MOST_REPORTED_SLASHINGS: usize = 64;
 
-/// How long a peer's report counts. The peer repeats it every second, and withdraws it by falling silent.
+/// How long a peer's slashing report stays valid. The peer resends it every second, and withdraws it by no longer sending it.
 const REPORT_LIFETIME_MS: i64 = 10_000;
 
-/// What a node keeps of its brake across restarts. Both sets only grow.
+/// The brake state that persists across restarts. Both sets only grow.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrakeRecord {
     /// The validators for which the brake has engaged.
@@ -23,27 +24,28 @@ pub struct BrakeRecord {
 }
 
 impl BrakeRecord {
-    /// The slashings that hold the brake.
+    /// Returns the slashed validators that the operator has not acknowledged. These keep the brake engaged.
     pub fn open(&self) -> impl Iterator<Item = ValidatorIndex> {
         self.slashed.difference(&self.acknowledged).copied()
     }
 }
 
-/// One node's brake.
+/// Stops this node's duties once enough operators report that the same validator was slashed.
 #[derive(Debug)]
 pub struct Brake {
     record: BrakeRecord,
     is_engaged: bool,
-    /// How many operators have to report the same validator.
+    /// How many operators must report the same validator to engage the brake.
     needed: usize,
-    /// What the local beacon nodes show as recently slashed.
+    /// The validators that the local beacon nodes show as recently slashed.
     seen: BTreeSet<ValidatorIndex>,
-    /// The latest report of each peer, and when it came.
+    /// Each peer's latest report, and when it arrived.
     reports: BTreeMap<PeerIndex, (Time, BTreeSet<ValidatorIndex>)>,
 }
 
 impl Brake {
-    /// Of f + 1 operators one is honest. Where f is zero, one wrong beacon node must still not stop the others.
+    /// Creates a released brake that engages on reports from f + 1 operators, so that at least one is honest. Two are required even if f is
+    /// zero, so that one faulty beacon node cannot stop the other nodes.
     pub fn new(peers: usize) -> Brake {
         Brake {
             record: BrakeRecord::default(),
@@ -54,23 +56,23 @@ impl Brake {
         }
     }
 
-    /// Whether a slashing holds the brake.
+    /// Returns true if an unacknowledged slashing has engaged the brake.
     pub fn is_engaged(&self) -> bool {
         self.is_engaged
     }
 
-    /// What the node has to store.
+    /// Returns the state that the node must persist.
     pub fn record(&self) -> &BrakeRecord {
         &self.record
     }
 
-    /// The validators that this node knows to be slashed. One may come more than once.
+    /// Returns the validators that this node knows to be slashed. May contain duplicates.
     pub(crate) fn slashed(&self) -> impl Iterator<Item = ValidatorIndex> {
         self.seen.iter().chain(&self.record.slashed).copied()
     }
 
-    /// What this node tells its peers. An engaged brake is evidence too: it outlasts the time for which the chain shows the validator as
-    /// active, and an honest operator was among those that engaged it.
+    /// Returns the unacknowledged slashings to report to peers. This includes those that engaged the brake, because the record outlasts the
+    /// period in which the chain shows the validator as active, and at least one honest operator reported them.
     pub fn report(&self) -> BTreeSet<ValidatorIndex> {
         let known = self.seen.union(&self.record.slashed);
         known
@@ -80,7 +82,7 @@ impl Brake {
             .collect()
     }
 
-    /// Adds what is on the disk. Returns whether the record has grown.
+    /// Merges in the record loaded from disk. Returns true if the record grew.
     pub fn remember(&mut self, stored: BrakeRecord) -> bool {
         let before = self.size();
         self.record.slashed.extend(stored.slashed);
@@ -89,7 +91,7 @@ impl Brake {
         self.size() > before
     }
 
-    /// Replaces what the local beacon nodes show. Returns whether the record has grown.
+    /// Replaces the set of validators that the local beacon nodes show as slashed. Returns true if the record grew.
     pub fn see(&mut self, slashed: BTreeSet<ValidatorIndex>, now: Time) -> bool {
         self.seen = slashed;
         let confirmed = self.confirmed(&self.seen, now);
@@ -104,7 +106,7 @@ impl Brake {
         !confirmed.is_empty() && self.engage(confirmed)
     }
 
-    /// Those of the candidates that enough operators report, and that are news.
+    /// Returns the candidates that enough operators report as slashed and that are not in the record yet.
     fn confirmed(&self, candidates: &BTreeSet<ValidatorIndex>, now: Time) -> Vec<ValidatorIndex> {
         let reporters = |index: &ValidatorIndex| {
             let counts = |(at, report): &&(Time, BTreeSet<ValidatorIndex>)| {
@@ -118,8 +120,8 @@ impl Brake {
         candidates.iter().filter(is_new).filter(|index| reporters(index) >= self.needed).copied().collect()
     }
 
-    /// An engaged brake also records all that this node sees itself, so that the operator can acknowledge more slashings at once than a
-    /// report names.
+    /// Engages the brake for the `confirmed` validators, and returns true if the record grew. While engaged, the brake also records every
+    /// slashing seen locally, so that the operator can acknowledge more at once than fit in a report.
     fn engage(&mut self, confirmed: Vec<ValidatorIndex>) -> bool {
         let before = self.size();
         self.is_engaged |= !confirmed.is_empty();

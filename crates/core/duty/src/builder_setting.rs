@@ -1,17 +1,19 @@
-//! Whether a node takes builders' blocks: by its operator's setting, or else like most of its cluster.
+//! Decides whether a node accepts builder blocks. It uses the operator's setting if there is one, and otherwise follows the majority of the
+//! cluster.
 //!
-//! A newcomer or a restored node often lacks the setting. Two such nodes of four would keep the cluster from signing any builder's block.
+//! A joining operator or a restored node often has no setting. If two of four nodes defaulted to off, the cluster could not sign any
+//! builder block.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use qbft::PeerIndex;
 
-/// Whether a node takes builders' blocks, and why.
+/// Whether a node accepts builder blocks, and where that setting came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BuilderStance {
-    /// Its operator has set this. A node of release 0.6.0 that follows its peers looks the same.
+    /// Set explicitly by the node's operator. A 0.6.0 node that follows its peers also reports this.
     Chosen(bool),
-    /// Its operator has set nothing, and it has this from its peers.
+    /// Adopted from the node's peers, because its operator has not set a value.
     Followed(bool),
 }
 
@@ -21,31 +23,33 @@ impl BuilderStance {
     }
 }
 
-/// This node's setting, and those that its peers have told.
+/// Tracks whether this node and each of its peers accept builder blocks.
 #[derive(Clone, Debug)]
 pub struct BuilderSetting {
     me: PeerIndex,
     nodes: usize,
-    /// The stance of each known node, this one included. A peer's word holds while the peer is away.
+    /// The stance of each known node, including this one. A peer's stance is kept while the peer is offline.
     stances: BTreeMap<PeerIndex, BuilderStance>,
 }
 
 impl BuilderSetting {
-    /// `own` is the operator's setting. Without one, the node begins with what it has `learned` from its peers before its restart.
+    /// Creates the tracker. `own` is the operator's setting. If it is unset, the node starts with the value that it `learned` from its
+    /// peers before the restart.
     pub fn new(me: PeerIndex, nodes: usize, own: Option<bool>, learned: bool) -> BuilderSetting {
         let stance = own.map_or(BuilderStance::Followed(learned), BuilderStance::Chosen);
         BuilderSetting { me, nodes, stances: [(me, stance)].into() }
     }
 
-    /// Whether this node takes builders' blocks.
+    /// Whether this node accepts builder blocks.
     pub fn is_on(&self) -> bool {
         self.stances[&self.me].is_on()
     }
 
-    /// Notes a peer's stance.
+    /// Records a peer's stance, and updates this node's stance if it follows its peers.
     ///
-    /// A leader can keep the fees of a block that it passes off as a builder's. So only more than half of all operators can switch
-    /// builders on at this node, and one peer never can. Builders go off again once half of all nodes are peers without that choice.
+    /// A leader can steal the fees of a block that it passes off as a builder block. So builders are enabled only if more than half of all
+    /// operators chose them, and never by a single peer. They are disabled again once half of all nodes are peers that have not chosen
+    /// them.
     pub fn note_peer(&mut self, peer: PeerIndex, stance: BuilderStance) {
         if peer == self.me {
             return;
@@ -65,7 +69,8 @@ impl BuilderSetting {
         }
     }
 
-    /// The nodes without builders, if they keep the others from signing builders' blocks. Empty if no operator wants such blocks.
+    /// Returns the nodes with builders disabled, if they prevent the others from reaching the threshold for a builder block. Empty if no
+    /// operator has enabled builders.
     pub fn blocking_nodes(&self, threshold: usize) -> BTreeSet<PeerIndex> {
         let refusing = self.nodes_without_builders();
         let leave_too_few = refusing.len() > self.nodes.saturating_sub(threshold);
@@ -82,7 +87,7 @@ impl BuilderSetting {
 mod tests {
     use super::*;
 
-    /// Node 0, after its peers have told `+` for on, `-` for off, `f` for following with builders, or `?` for nothing.
+    /// Returns node 0's setting after its peers have reported `+` (on), `-` (off), `f` (on, by following) or `?` (no report).
     fn after(own: Option<bool>, learned: bool, peers: &str) -> BuilderSetting {
         let mut setting = BuilderSetting::new(PeerIndex(0), peers.len() + 1, own, learned);
         for (peer, reported) in (1..).zip(peers.chars()).filter(|(_, reported)| *reported != '?') {

@@ -1,7 +1,7 @@
-//! Which responses of beacon nodes count.
+//! Rules for choosing among beacon node responses.
 //!
-//! The code that talks to beacon nodes only requests and reports. It uses the functions here to choose between the responses of several
-//! beacon nodes and to find out what else to request, and the simulator does the same.
+//! The I/O code only sends requests and reports results. It calls these functions to pick one of several beacon nodes' responses and to
+//! decide what else to request. The simulator calls the same functions.
 
 mod best_block;
 mod block_check;
@@ -18,27 +18,27 @@ use crate::{BeaconNodeId, Content, Head};
 pub(crate) use self::best_block::{Candidate, best_block};
 pub use self::block_check::{BlockCheck, BlockHeader, HeaderQuery};
 
-/// How long one of several beacon nodes may take for its attestation data. It keeps its vote meanwhile, so that a quick one cannot outvote
-/// a slow one, and a chain without finality can make a beacon node take many seconds.
+/// The timeout for attestation data when there are several beacon nodes. A pending beacon node keeps its vote, so that a fast one cannot
+/// outvote a slow one. Without finality, a response can take many seconds.
 pub const CHECKPOINTS_TIMEOUT_MS: i64 = 30_000;
 
-/// How long after the first block, aggregate or contribution the responses of other beacon nodes are waited for.
+/// How long to wait for the other beacon nodes after the first block, aggregate or contribution arrives.
 pub const GRACE_MS: i64 = 100;
 
-/// How long a block with builders' bids is waited for while another block is ready (Gloas). A beacon node may give the builders a whole
-/// second, and has to build afterwards. The leader's first round ends 300 ms later.
+/// How long to wait for a block that considers builder bids while another block is ready (Gloas). A beacon node may give builders a full
+/// second and only then build the block. The leader's first round ends 300 ms after this timeout.
 pub const BIDS_TIMEOUT_MS: i64 = 1_200;
 
-/// The pause before the engine requests the data of a payload attestation again.
+/// The polling interval for payload attestation data.
 const PAYLOAD_POLL_MS: i64 = 250;
 
-/// How long after payload attestations are due their data is still requested. The beacon node's clock may be behind this node's.
+/// How long to keep polling for payload attestation data after it is due, in case the beacon node's clock is behind this node's.
 const PAYLOAD_GRACE_MS: i64 = 500;
 
-/// How many optimistic heads are remembered. Peers name only the heads of the last few slots.
+/// How many optimistic heads to remember. Peers only refer to the heads of the last few slots.
 const UNVERIFIED_HEADS: usize = 64;
 
-/// The head that each beacon node has announced last.
+/// Tracks each beacon node's latest head, and which recent heads are still optimistic.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
     latest: BTreeMap<BeaconNodeId, Head>,
@@ -57,13 +57,14 @@ impl Heads {
         }
     }
 
-    /// Whether a beacon node has verified the block. `None` if none has it as its head, or has announced it as optimistic.
+    /// Returns `Some(true)` if the block is a beacon node's verified head, `Some(false)` if it was only announced as optimistic, and `None`
+    /// otherwise.
     pub(crate) fn verdict(&self, block: Root) -> Option<bool> {
         let is_verified = self.is_verified(block);
         if is_verified || self.unverified.contains(&block) { Some(is_verified) } else { None }
     }
 
-    /// The announcement of the block, if some beacon node has it as its head.
+    /// Returns the block's head event, if it is currently the head of some beacon node.
     pub(crate) fn announced(&self, block: Root) -> Option<&Head> {
         self.latest.values().find(|head| head.root == block)
     }
@@ -78,17 +79,18 @@ fn is_verified_head(head: &Head, block: Root) -> bool {
     head.root == block && !head.is_optimistic
 }
 
-/// What an aggregate is worth beside that of another beacon node: the votes in it.
+/// Scores an aggregate by its number of attestations, to choose among beacon nodes' responses.
 pub fn aggregate_worth(aggregate: &Attestation) -> usize {
     aggregate.aggregation_bits().iter().filter(|bit| **bit).count()
 }
 
-/// What a contribution is worth beside that of another beacon node: the messages in it.
+/// Scores a sync contribution by its number of participants, to choose among beacon nodes' responses.
 pub fn contribution_worth(contribution: &SyncCommitteeContribution) -> usize {
     contribution.participants().len()
 }
 
-/// Whether to use this header at once. One beacon node that has verified a block outweighs others that have not done so yet.
+/// Whether to use this header without waiting for other beacon nodes. One beacon node that has verified the block outweighs any that have
+/// not yet.
 pub fn prefers_header(header: &BlockHeader) -> bool {
     !header.is_optimistic
 }
@@ -100,8 +102,8 @@ pub fn block_to_verify(content: &Content, announced: Option<&Head>) -> Option<Ro
     content.basis().filter(|block| !announced.is_some_and(|head| is_verified_head(head, *block)))
 }
 
-/// The block to make a value of, and the whole block for [`FetchInfo::whole_block`](crate::FetchInfo::whole_block) if that one is blinded
-/// here. `blind` comes from [`Fetch::Block`](crate::Fetch::Block).
+/// Returns the block to use as the consensus value. If this function blinded it, also returns the full block, for
+/// [`FetchInfo::whole_block`](crate::FetchInfo::whole_block). `blind` comes from [`Fetch::Block`](crate::Fetch::Block).
 pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<Arc<Proposal>>) {
     if blind && let Some(blinded) = built.blind() {
         return (Arc::new(blinded), Some(Arc::new(built)));
@@ -109,10 +111,10 @@ pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<
     (Arc::new(built), None)
 }
 
-/// Whether this node may propose the data of a payload attestation.
+/// Whether this payload attestation data can no longer change, so that this node may propose it.
 ///
-/// Blobs count until the attestation is due, so only then is their absence final. A payload counts only until its own due time, but a
-/// beacon node may still be importing it then. The beacon node gets half of the remaining time for that.
+/// Blobs may arrive until the attestation is due, so only then is their absence final. The payload has an earlier deadline, but the beacon
+/// node may still be importing it at that point, so it gets half of the remaining time.
 pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, window: &Window) -> bool {
     let spec = window.spec();
     let in_slot_ns = now.0.saturating_sub(window.slot_start(slot).0);
@@ -122,7 +124,7 @@ pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, win
     data.payload_present || in_slot_ns >= spec.payload_due_ns().midpoint(spec.payload_attestation_due_ns())
 }
 
-/// When to request the data of a payload attestation again. One request is made at the very moment at which any answer becomes final.
+/// Returns when to poll for payload attestation data again. One poll falls exactly on the due time, when any response becomes final.
 pub(crate) fn next_payload_poll(slot: Slot, now: Time, window: &Window) -> Time {
     let due = payload_attestation_due(slot, window);
     let after_delay = now.plus_ms(PAYLOAD_POLL_MS);

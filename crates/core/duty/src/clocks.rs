@@ -1,15 +1,15 @@
-//! What the node knows of the time besides its own clock: the machine's wall time, the peers' clocks, and the head of the chain.
+//! Checks the node's clock against the machine's wall time, the peers' clocks and the head of the chain.
 //!
-//! The node's clock is monotonic and follows wall time only in small steps. The two part after the machine has slept, or when someone
-//! sets wall time wrong. One table of the peers' clocks answers five questions:
+//! The node's clock is monotonic and tracks wall time only in small steps. The two diverge after the machine sleeps, or when wall time is
+//! set incorrectly. One table of peer clock measurements drives five decisions:
 //!
-//! | question | rule |
+//! | decision | condition |
 //! |---|---|
-//! | May the rollback check rely on the time? | f + 1 peers are within a quarter of a slot, and the head is recent |
-//! | Is the operator to be warned? | most peers are more than a second away from wall time or from the node's clock |
-//! | When may a block be requested? | when the slot is about to begin for a quorum of nodes |
-//! | May the node's clock catch up at once? | it is behind by less than a slot, and f + 1 peers have this machine's wall time |
-//! | Must the node restart to take up wall time? | wall time has been a slot or more away for long, and the peers do not contradict it |
+//! | The rollback check may rely on the time | f + 1 peers are within a quarter of a slot, and the head is recent |
+//! | Warn the operator | most peers are more than a second away from wall time or from the node's clock |
+//! | A block may be requested | the slot is about to start for a quorum of nodes |
+//! | The node's clock jumps forward | it is behind by less than a slot, and f + 1 peers agree with this machine's wall time |
+//! | Restart to adopt wall time | wall time has long been a slot or more away, and the peers do not contradict it |
 
 use std::collections::BTreeMap;
 
@@ -18,20 +18,21 @@ use qbft::{PeerIndex, Time};
 
 use crate::window::Window;
 
-/// The difference between clocks from which duties are missed. A consensus round takes about as long.
+/// The clock offset above which duties are missed and the operator is warned. A consensus round takes about this long.
 const WARNING_NS: i64 = 1_000_000_000;
 
-/// A clock that is so far behind wall time catches up at once. Small steps would take ten seconds.
+/// If the node's clock is this far behind wall time, it jumps forward. Catching up in small steps would take ten seconds.
 const LAG_NS: i64 = 500_000_000;
 
-/// While the node's clock lags, the peers' clocks are measured again after so many comparisons.
+/// While the node's clock lags, the peers' clocks are remeasured after this many wall time comparisons.
 const BETWEEN_MEASUREMENTS: u32 = 10;
 
-/// Comparisons in a row that must find the two clocks apart before a restart. An operator may set wall time wrong and correct it soon.
+/// How many consecutive comparisons must find wall time and the node's clock far apart before the node restarts. This gives an operator
+/// time to correct a wrong setting.
 const COMPARISONS: u32 = 10;
 
-/// Comparisons after which wall time is believed even without enough peers to confirm it. The peers' clocks are measured at once, and
-/// then once a minute.
+/// After this many comparisons, wall time is trusted even if too few peers confirm it. The peers' clocks are measured immediately, and then
+/// once a minute.
 const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 
 /// A measurement of a peer's clock. All values are nanoseconds.
@@ -50,7 +51,7 @@ impl ClockSample {
         self.ahead_ns.saturating_sub(self.wall_ahead_ns)
     }
 
-    /// How far the peer's clock is ahead of wall time at least; negative if it is behind.
+    /// Returns the peer's offset from wall time, reduced by the measurement's uncertainty. Negative if the peer is behind.
     fn surely_ahead_of_wall_ns(&self) -> i64 {
         let offset_ns = self.ahead_of_wall_ns();
         offset_ns.saturating_abs().saturating_sub(self.doubt_ns).max(0) * offset_ns.signum()
@@ -66,15 +67,15 @@ pub(crate) enum ClockAction {
     Restart,
 }
 
-/// How the node's clock and wall time differ.
+/// The size of the gap between the node's clock and wall time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Gap {
-    /// Small steps close the gap, if there is one.
+    /// There is no gap, or gradual adjustment will close it.
     #[default]
     Small,
     /// The node's clock is behind, by less than a slot.
     Lag,
-    /// They are a slot or more apart.
+    /// The clocks are a slot or more apart.
     Wide,
 }
 
@@ -90,14 +91,14 @@ impl Gap {
     }
 }
 
-/// The clocks that this node has compared its own with.
+/// Tracks how the node's clock compares with wall time, the peers' clocks and the chain head.
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     peers: BTreeMap<PeerIndex, PeerClock>,
     /// How far wall time is ahead of the node's clock, in nanoseconds.
     wall_ahead_ns: i64,
     gap: Gap,
-    /// Comparisons in a row that have found this gap, unless it is small.
+    /// How many consecutive comparisons have found the current `gap`. Zero if the gap is small.
     apart: u32,
     /// The slot of the beacon node's head.
     head: Option<Slot>,
@@ -110,17 +111,18 @@ struct PeerClock {
     /// An upper bound of the distance between the peer's clock and the node's, from the latest measurement or timestamp.
     distance_ns: Option<u64>,
     sample: Option<ClockSample>,
-    /// Whether the peer's clock was nearer to wall time than to the node's clock, if it was measured since those two have parted.
+    /// Whether the peer's clock is closer to wall time than to the node's clock. `None` if it has not been measured since those two
+    /// diverged.
     is_for_wall_time: Option<bool>,
 }
 
-/// The greatest difference between clocks that agree.
+/// Returns the maximum offset at which two clocks are considered to agree.
 pub(crate) fn tolerance_ns(window: &Window) -> i64 {
     window.slot_ns() / 4
 }
 
 impl Clocks {
-    /// Takes a measurement of a peer's clock.
+    /// Records a measurement of a peer's clock.
     pub(crate) fn set_sample(&mut self, peer: PeerIndex, sample: ClockSample) {
         let distance_ns = sample.ahead_ns.unsigned_abs().saturating_add(sample.doubt_ns.unsigned_abs());
         let is_for_wall_time = if self.apart > 0 {
@@ -134,8 +136,8 @@ impl Clocks {
         );
     }
 
-    /// Takes the timestamp of a peer's message. The message's delay is unknown, so the timestamp serves only the rollback check, for
-    /// which a slow message errs on the safe side.
+    /// Records a peer's clock offset from the timestamp of one of its messages. The message's delay is unknown, so only the rollback check
+    /// uses this offset: there, a slow message errs on the safe side.
     pub(crate) fn set_clock(&mut self, peer: PeerIndex, ahead_ns: i64) {
         self.peers.entry(peer).or_default().distance_ns = Some(ahead_ns.unsigned_abs());
     }
@@ -144,8 +146,8 @@ impl Clocks {
         self.head = Some(slot);
     }
 
-    /// Forgets the clock of a peer that has disconnected, since it may be set before the peer returns. Its objection to a wrong wall time
-    /// stays, or a short outage of the network would restart the node into that time.
+    /// Forgets a disconnected peer's clock, which may be adjusted before the peer returns. Whether the peer sided with wall time is kept.
+    /// Otherwise a short network outage would let the node restart into a wrong wall time.
     pub(crate) fn forget(&mut self, peer: PeerIndex) {
         if let Some(PeerClock { is_for_wall_time: side @ Some(_), .. }) = self.peers.remove(&peer) {
             self.peers.insert(peer, PeerClock { is_for_wall_time: side, ..PeerClock::default() });
@@ -158,7 +160,7 @@ impl Clocks {
         distance_ns.is_some_and(|distance_ns| distance_ns <= tolerance_ns(window).unsigned_abs())
     }
 
-    /// Whether more peers agree with the node's clock than may be Byzantine.
+    /// Returns true if more than f peers agree with the node's clock.
     pub(crate) fn is_plausible(&self, faults: usize, window: &Window) -> bool {
         self.peers.keys().filter(|peer| self.agrees(**peer, window)).count() > faults
     }
@@ -171,7 +173,8 @@ impl Clocks {
         has_head && self.is_plausible(faults, window)
     }
 
-    /// When the time was first confirmed. From then on the node's clock jumps only forward, to a time that peers confirm.
+    /// Returns when the peers and the chain head first confirmed the node's clock. From then on the clock only jumps forward, to a time
+    /// that peers confirm.
     pub(crate) fn confirmed_at(&mut self, faults: usize, now: Time, window: &Window) -> Option<Time> {
         if self.confirmed_at.is_none() && self.is_confirmed(faults, now, window) {
             self.confirmed_at = Some(now);
@@ -179,7 +182,7 @@ impl Clocks {
         self.confirmed_at
     }
 
-    /// Whether the time has been confirmed.
+    /// Whether the peers and the chain head have ever confirmed the node's clock.
     pub(crate) fn has_been_confirmed(&self) -> bool {
         self.confirmed_at.is_some()
     }
@@ -196,8 +199,8 @@ impl Clocks {
         measured >= needed.max(1) && 2 * against > measured
     }
 
-    /// By how much the node's clock is surely ahead of the slowest clock that a quorum needs. A peer that has not been measured counts
-    /// as being on time.
+    /// Returns a lower bound on how far the node's clock is ahead of the slowest clock needed for a quorum. Unmeasured peers are assumed to
+    /// be on time.
     pub(crate) fn lead_over_quorum_ns(&self, nodes: usize) -> i64 {
         let samples = self.peers.values().filter_map(|clock| clock.sample);
         let mut leads_ns: Vec<i64> =
@@ -209,10 +212,10 @@ impl Clocks {
         lead_ns.unwrap_or(0).max(0)
     }
 
-    /// Takes how far wall time is ahead of the node's clock, once a second.
+    /// Records how far wall time is ahead of the node's clock, and returns what to do about it. Called once a second.
     ///
-    /// The peers show which of the two is right. After the machine has slept, the node's clock is behind theirs. After a wrong setting only
-    /// wall time differs from theirs, and the node must not adopt the mistake.
+    /// The peers show which of the two is right. After the machine has slept, the node's clock is behind theirs. If wall time was set
+    /// incorrectly, only wall time differs from theirs, and the node must not adopt it.
     pub(crate) fn compare_wall_time(
         &mut self,
         wall_ahead_ns: i64,
@@ -242,7 +245,8 @@ impl Clocks {
         }
     }
 
-    /// To the engine, a clock that jumps forward looks like a process that was suspended.
+    /// Decides whether a lagging clock may catch up, which needs f + 1 peers to confirm wall time. To the engine, the jump looks as if the
+    /// process had been suspended.
     fn assess_lag(&mut self, faults: usize) -> ClockAction {
         let is_near_wall_time =
             |sample: ClockSample| sample.ahead_ns.abs_diff(self.wall_ahead_ns) < LAG_NS.unsigned_abs();

@@ -1,4 +1,4 @@
-//! What an engine has to know of its cluster and of the chain.
+//! The engine's configuration: the cluster, its validators and the chain parameters.
 
 use std::collections::BTreeMap;
 
@@ -11,76 +11,77 @@ use qbft::PeerIndex;
 use crate::ConsensusRules;
 use crate::beacon_nodes::BeaconRules;
 
-/// What an engine has to know from the start.
+/// The configuration that an engine is created with.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The chain.
+    /// The chain's parameters.
     pub spec: Spec,
-    /// This node among the operators.
+    /// This node's operator index.
     pub me: PeerIndex,
-    /// How many operators there are.
+    /// The number of operators, including this one.
     pub peers: usize,
-    /// Partial signatures that make a group signature.
+    /// The number of partial signatures needed for a group signature.
     pub threshold: usize,
-    /// How the cluster agrees.
+    /// The consensus rules that the cluster uses.
     pub rules: ConsensusRules,
     /// This node's beacon nodes.
     pub beacon_nodes: BeaconRules,
     /// The cluster's validators.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
-    /// Whether the cluster takes blocks of builders, and so registers with them.
+    /// Whether the cluster accepts builder blocks, and therefore registers with builders.
     pub takes_builders: bool,
-    /// The least that a builder's bid has to pay from Gloas on, in Gwei.
+    /// The minimum acceptable builder bid from Gloas on, in Gwei.
     pub min_bid_gwei: u64,
-    /// The builders on which the operators have agreed. A node tells them with [`Input::Builders`](crate::Input::Builders).
+    /// The builders that the operators have agreed on. The node updates the list with [`Input::Builders`](crate::Input::Builders).
     pub builders: BuilderList,
-    /// Names this process: random, or at least never used by another.
+    /// Identifies this process. Must be random, or at least never reused by another process.
     pub nonce: [u8; 16],
-    /// Whether the operator vouches that the ledger is the one that was written last.
+    /// Whether the operator vouches that the ledger is the most recent copy.
     pub trusts_ledger: bool,
-    /// Epochs in a row in which no validator may have attested before this node signs. Zero unless a doppelganger check is pending.
+    /// How many consecutive epochs must pass without an attestation from any validator before this node signs. Zero unless a doppelganger
+    /// check is pending.
     pub doppelganger_epochs: u64,
 }
 
 impl Config {
-    /// Whether the cluster has listed builders that count in this fork. Then every node takes bids, whatever its own setting.
+    /// Whether the cluster has a builder list that applies in this fork. If so, every node accepts bids regardless of its own setting.
     pub(crate) fn lists_builders(&self, fork: Fork) -> bool {
         fork >= Fork::Gloas && !self.builders.builders.is_empty()
     }
 
-    /// Whether this node takes blocks of builders in this fork.
+    /// Whether this node accepts builder blocks in this fork.
     pub(crate) fn takes_builders_in(&self, fork: Fork) -> bool {
         self.takes_builders || self.lists_builders(fork)
     }
 }
 
-/// What an engine has to know of a validator.
+/// A validator's current and previous fee recipients, which proposed blocks are checked against.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidatorConfig {
-    /// Where its fees go.
+    /// The address that receives the validator's fees.
     pub fee_recipient: Address,
-    /// Where they went before, each with the last epoch in which a block may still pay it.
+    /// Previous fee recipients, each with the last epoch in which a block may still pay it.
     pub previous_recipients: Vec<(Address, Epoch)>,
 }
 
-/// Full epochs in which a former fee recipient stays valid. Nodes and beacon nodes switch at different moments, and builders receive the
-/// recipient up to an epoch ahead.
+/// How many full epochs a previous fee recipient stays valid. Nodes and beacon nodes switch at different times, and builders learn the
+/// recipient up to an epoch in advance.
 const PREVIOUS_RECIPIENT_EPOCHS: u64 = 2;
 
 impl ValidatorConfig {
-    /// A validator whose fee recipient has not changed.
+    /// Creates the config for a validator with no previous fee recipients.
     pub fn paying(fee_recipient: Address) -> ValidatorConfig {
         ValidatorConfig { fee_recipient, previous_recipients: Vec::new() }
     }
 
-    /// Changes the fee recipient in that epoch.
+    /// Changes the fee recipient as of `epoch`. The previous one stays valid for a grace period.
     pub fn change_to(&mut self, fee_recipient: Address, epoch: Epoch) {
         let previous = std::mem::replace(&mut self.fee_recipient, fee_recipient);
         self.previous_recipients.push((previous, Epoch(epoch.0.saturating_add(PREVIOUS_RECIPIENT_EPOCHS))));
         self.previous_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
     }
 
-    /// Lets blocks pay this address until the end of that epoch, because published proposer preferences name it.
+    /// Allows blocks to pay `published` until the end of `epoch`, because already published proposer preferences contain that address.
     pub fn honour(&mut self, published: Address, epoch: Epoch) {
         if !self.recipients_in(epoch).contains(&published) {
             self.previous_recipients.push((published, epoch));
@@ -94,7 +95,7 @@ impl ValidatorConfig {
     }
 }
 
-/// The share of a peer: by convention of the cluster files its position plus one.
+/// Returns a peer's share index, which the cluster files define as its position plus one.
 pub(crate) fn share_of(peer: PeerIndex) -> ShareIndex {
     ShareIndex::new(peer.0.saturating_add(1)).expect("a position plus one is not zero")
 }

@@ -1,14 +1,14 @@
-//! Doppelganger protection: checks that no other client still attests with keys that were split for the cluster.
+//! Doppelganger protection: checks that no other client is still attesting with keys that were split for the cluster.
 //!
-//! A slashing ledger cannot see such a client. So the node signs no attestation and no block until its beacon node has seen no
-//! attestation of the validators for some epochs in a row. The check also ends when f + 1 peers sign attestations: one of them is honest,
-//! so it has finished its own check or its operator wants none. From then on the attestations on the chain are the cluster's own, and
-//! this node would wait for ever.
+//! The ledger cannot see such a client. So the node signs no attestations or blocks until its beacon node has seen no attestation from the
+//! validators for several consecutive epochs. The check also ends when f + 1 peers sign attestations: one of them is honest, so it has
+//! finished its own check or its operator has disabled it. From then on the attestations on chain are the cluster's own, and this node
+//! would wait forever.
 //!
-//! A node that was restored from a backup runs the check too. New key shares may have replaced its own, and the backup lacks the
-//! promise to stop. Peers with such expired shares can sign without lying, so here it takes a threshold of them, and their signatures
-//! are verified. Then these shares sign for the validators without this node, and it adds no risk. A peer that has promised to stop does
-//! not count, because this node would go on signing after that peer's last epoch.
+//! A node restored from a backup also runs the check. New key shares may have replaced its own, and the backup does not record the promise
+//! to stop signing with the old ones. Honest peers may also be signing with such expired shares, so a restored node needs verified
+//! signatures from a threshold of peers. Those peers can then sign for the validators without this node, so it adds no risk. A peer that
+//! has promised to stop is not counted, because this node would keep signing after that peer's last epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,33 +20,34 @@ use slashing::Rejection;
 use crate::window::Window;
 use crate::{DutyKind, Reason};
 
-/// Whether these messages wait for the check, although they cannot be slashed. The Beacon API lets a beacon node count any message of a
-/// validator as a sign of life, and Lighthouse and Lodestar count aggregates. So the cluster's own could keep the check from ever ending.
+/// Whether messages of this kind must wait for the doppelganger check, even though they are not slashable. The Beacon API lets a beacon
+/// node count any message from a validator as liveness, and Lighthouse and Lodestar count aggregates. The cluster's own messages could
+/// therefore keep the check from ever ending.
 pub(crate) fn is_sign_of_life(kind: DutyKind) -> bool {
     use DutyKind::{Aggregator, PayloadAttestation, SyncContribution, SyncMessage};
     matches!(kind, Aggregator | SyncMessage | SyncContribution | PayloadAttestation)
 }
 
-/// A check that has not ended.
+/// The state of a doppelganger check in progress. It blocks signing until no other client appears to be using the validators' keys.
 #[derive(Debug)]
 pub struct DoppelgangerCheck {
-    /// How many epochs in a row must be quiet.
+    /// How many consecutive epochs must pass without an attestation.
     needed_epochs: u64,
     quiet_epochs: u64,
     /// The epoch to check next.
     next: Epoch,
-    /// Whether the request for that epoch is running.
+    /// Whether the liveness request for epoch `next` is in flight.
     is_requested: bool,
     /// The validators for which another client has attested.
     found: BTreeSet<GroupKey>,
     signing_peers: BTreeSet<PeerIndex>,
     /// Whether the node was restored from a backup.
     pub(crate) is_restored: bool,
-    /// For each peer, the latest slot of which an attestation was sent to be verified.
+    /// For each peer, the latest slot for which one of its attestations was submitted for verification.
     sampled: BTreeMap<PeerIndex, Slot>,
-    /// For each peer, the latest epoch in which it has signed with its share of this node's lock.
+    /// For each peer, the latest epoch in which it signed with its key share from this node's cluster lock.
     verified: BTreeMap<PeerIndex, Epoch>,
-    /// The peers whose signatures do not end the wait of a restored node.
+    /// The peers whose signatures do not count towards ending a restored node's check.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -55,12 +56,12 @@ pub struct DoppelgangerCheck {
 pub enum DoppelgangerEnd {
     /// No validator has attested for enough epochs in a row.
     Quiet,
-    /// More peers sign attestations than may be Byzantine; after a restore, a threshold of them.
+    /// More than f peers are signing attestations. After a restore, a threshold of peers is required.
     PeersSign,
 }
 
 impl DoppelgangerCheck {
-    /// The check of a node that starts now, unless `epochs` is zero. Only whole epochs after the start count.
+    /// Starts a check, or returns `None` if `epochs` is zero. Only full epochs after `now` count.
     pub fn begin(epochs: u64, now: Time, window: &Window) -> Option<DoppelgangerCheck> {
         if epochs == 0 {
             return None;
@@ -80,8 +81,8 @@ impl DoppelgangerCheck {
         })
     }
 
-    /// The epoch whose liveness is to be requested now, if any. The last attestations of an epoch come into the block of the next
-    /// epoch's first slot, so the request waits until that slot is over.
+    /// Returns the epoch whose liveness should be requested now, if any, and marks it as requested. An epoch's last attestations are
+    /// included in the first slot of the next epoch, so the request waits until that slot is over.
     pub fn take_due(&mut self, now: Time, window: &Window) -> Option<Epoch> {
         let following = window.spec().first_slot(Epoch(self.next.0.saturating_add(1)));
         let is_due = !self.is_requested && now >= window.slot_start(Slot(following.0.saturating_add(1)));
@@ -97,8 +98,8 @@ impl DoppelgangerCheck {
         self.is_requested && epoch == self.next
     }
 
-    /// Takes the validators that have attested in the requested epoch. `None` means that the beacon node could not report them, and such
-    /// an epoch does not count as quiet. True if the check is over.
+    /// Records which validators attested in the requested epoch. `None` means that the beacon node could not report them, and the epoch
+    /// does not count as quiet. Returns true if the check is over.
     pub fn take_liveness(&mut self, live: Option<&BTreeSet<GroupKey>>) -> bool {
         self.quiet_epochs = if live.is_some_and(BTreeSet::is_empty) { self.quiet_epochs + 1 } else { 0 };
         self.found.extend(live.into_iter().flatten());
@@ -113,7 +114,8 @@ impl DoppelgangerCheck {
         !self.is_restored && self.signing_peers.len() > faults
     }
 
-    /// Whether to verify an attestation of the peer. That is done once a slot at most.
+    /// Returns true if the peer's attestation for `slot` should be verified. Only a restored node verifies them, at most once per peer and
+    /// slot.
     pub(crate) fn samples(&mut self, peer: PeerIndex, slot: Slot) -> bool {
         let is_due = self.is_restored && self.sampled.get(&peer).is_none_or(|last| slot > *last);
         if is_due {
@@ -122,19 +124,20 @@ impl DoppelgangerCheck {
         is_due
     }
 
-    /// Notes that the peer has signed an attestation with its share of this node's lock. True if the check is over.
+    /// Records that the peer signed an attestation with its key share from this node's cluster lock. Returns true if the check is over.
     pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
         self.verified.insert(peer, epoch);
         let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
         signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
     }
 
-    /// Replaces the peers that may know of an end of the key shares which this node lacks.
+    /// Sets the peers whose signatures cannot end a restored node's check, because they may know of a key share expiry that this node has
+    /// missed.
     pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
         self.doubted = peers;
     }
 
-    /// The reason given for what the check holds back: the same as for attestations.
+    /// Returns the reason to report for duties that the check holds back. It is the same reason as for attestations.
     pub(crate) fn reason(&self) -> Reason {
         if self.is_restored { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
     }

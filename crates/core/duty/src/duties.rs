@@ -1,4 +1,4 @@
-//! The duties that are alive, each with all that is known of it.
+//! Stores the state of all live duties, and tracks which of them have pending timers or requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,15 +11,15 @@ use crate::timers::Timer;
 use crate::window::Window;
 use crate::{Assignment, ClientQuery, Duty, DutyKind, RequestId, Value};
 
-/// Requests of the validator client held at the same time, at most. A client that polls holds one or two a slot.
+/// The maximum number of validator client requests held at once. A polling client holds one or two per slot.
 const MAX_REQUESTS: usize = 4_096;
 
-/// One state for each duty that is alive.
+/// The state of every live duty, with a cache of the next timer deadline.
 #[derive(Default)]
 pub(crate) struct Duties {
     all: BTreeMap<Duty, DutyState>,
-    /// Every duty that waits for something, and those that have changed since the last call of `is_quiet`. Timers and requests are looked
-    /// for only in these duties, which are few.
+    /// The duties that are waiting for something, or that changed since the last call to `is_quiet`. Only this small set is scanned for
+    /// timers and requests.
     waiting: BTreeSet<Duty>,
     /// When the next timer fires. `None` after a change, until it is computed again.
     quiet_until: Option<Time>,
@@ -37,7 +37,7 @@ impl Duties {
         Some(state)
     }
 
-    /// The state of the duty, made if there is none.
+    /// Returns the duty's state, creating it if necessary.
     pub(crate) fn state(&mut self, duty: Duty) -> &mut DutyState {
         self.waiting.insert(duty);
         self.quiet_until = None;
@@ -48,7 +48,7 @@ impl Duties {
         self.all.iter()
     }
 
-    /// The agreement on the duty, if there is one.
+    /// Returns the duty's consensus state, if any.
     pub(crate) fn agreement(&self, duty: &Duty) -> Option<&Agreement> {
         self.get(duty)?.agreement.as_deref()
     }
@@ -57,7 +57,7 @@ impl Duties {
         self.get_mut(duty)?.agreement.as_deref_mut()
     }
 
-    /// The complete signature of the seat for the duty.
+    /// Returns the group signature for this assignment of the duty, if it is complete.
     pub(crate) fn signature(&self, duty: Duty, assignment: &Assignment) -> Option<eth::SignatureBytes> {
         self.get(&duty)?.signatures.signature(assignment)
     }
@@ -67,7 +67,7 @@ impl Duties {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
     }
 
-    /// The duties of which one of these timers has fired.
+    /// Returns the duties for which one of these timers has fired.
     pub(crate) fn due(&self, timers: &[Timer], now: Time, window: &Window) -> Vec<Duty> {
         let is_due = |(duty, state): &(Duty, &DutyState)| {
             timers.iter().any(|timer| state.time_of(*timer, *duty, window).is_some_and(|at| at <= now))
@@ -79,7 +79,7 @@ impl Duties {
         self.waiting.iter().filter_map(|duty| Some((*duty, self.all.get(duty)?)))
     }
 
-    /// Holds a request of the validator client until the duty is decided; false where there is no room for it.
+    /// Holds a validator client request until the duty is decided. Returns false if too many requests are already held.
     pub(crate) fn hold(&mut self, duty: Duty, request: RequestId, query: ClientQuery) -> bool {
         let has_room = self.requests() < MAX_REQUESTS;
         if has_room {
@@ -98,7 +98,7 @@ impl Duties {
         self.waiting(|state| !state.requests.is_empty())
     }
 
-    /// How many requests of the validator client are held.
+    /// Returns the number of held validator client requests.
     pub(crate) fn requests(&self) -> usize {
         self.waiting_states().map(|(_, state)| state.requests.len()).sum()
     }
@@ -110,7 +110,7 @@ impl Duties {
         }
     }
 
-    /// Has the timers of all duties looked at again.
+    /// Clears the cache, so that the timers of all duties are rescanned.
     pub(crate) fn forget_cached_times(&mut self) {
         self.waiting = self.all.keys().copied().collect();
         self.quiet_until = None;
@@ -131,7 +131,7 @@ impl Duties {
         now < *until
     }
 
-    /// When the next timer of any duty fires; the end of time if there is no timer.
+    /// Returns when the next timer of any duty fires, or the maximum time if there is none.
     pub(crate) fn deadline(&self, window: &Window) -> Time {
         self.quiet_until.unwrap_or_else(|| self.first_timer(window))
     }
@@ -141,17 +141,17 @@ impl Duties {
         times.min().unwrap_or(Time(i64::MAX))
     }
 
-    /// Whether every duty that waits is listed as such.
+    /// Checks the invariant that every waiting duty is in the `waiting` set.
     pub(crate) fn knows_waiting(&self) -> bool {
         self.all.iter().all(|(duty, state)| !state.is_waiting() || self.waiting.contains(duty))
     }
 
-    /// Whether the cached time is that of the first timer.
+    /// Checks the invariant that the cached deadline matches the earliest timer.
     pub(crate) fn knows_deadline(&self, window: &Window) -> bool {
         self.quiet_until.is_none_or(|until| until == self.first_timer(window))
     }
 
-    /// Drops the duties that are over: the only place where their state ends.
+    /// Drops expired duties. This is the only place that removes a duty's state.
     pub(crate) fn sweep(&mut self, now: Time, window: &Window) {
         self.all.retain(|duty, state| {
             if matches!(state.phase, Phase::AwaitingSelection) && now >= window.respond_by(*duty) {
@@ -172,7 +172,7 @@ impl Duties {
         self.quiet_until = None;
     }
 
-    /// Keeps the values that peers have named for this duty, within the limits of `ValueStore::keep`.
+    /// Stores the values that peers' messages refer to for this duty, within the limits of `ValueStore::keep`.
     pub(crate) fn keep(
         &mut self,
         duty: &Duty,

@@ -1,4 +1,4 @@
-//! A duty: what the cluster has to do, and in which slot.
+//! Defines a duty: a kind of work that the cluster performs in a given slot.
 
 use std::fmt;
 
@@ -19,17 +19,17 @@ pub enum DutyKind {
     BuilderRegistration = 6,
     /// Reveal randomness for a block.
     Randao = 7,
-    /// Prove the selection as attestation aggregator.
+    /// Sign the selection proof that determines attestation aggregators.
     PrepareAggregator = 8,
     /// Aggregate attestations.
     Aggregator = 9,
     /// Sign the head block as a sync committee member.
     SyncMessage = 10,
-    /// Prove the selection as sync committee aggregator.
+    /// Sign the selection proof that determines sync committee aggregators.
     PrepareSyncContribution = 11,
     /// Aggregate sync committee messages.
     SyncContribution = 12,
-    /// Agree on what the peers' versions have in common.
+    /// Agree on the versions and protocols that the peers have in common.
     InfoSync = 13,
     /// Attest to whether the payload of the slot's block came in time (Gloas).
     PayloadAttestation = 14,
@@ -42,7 +42,7 @@ pub enum DutyKind {
 }
 
 impl DutyKind {
-    /// Every kind, in the order of their numbers.
+    /// All duty kinds, ordered by wire number.
     pub const ALL: [DutyKind; 16] = [
         DutyKind::Proposer,
         DutyKind::Attester,
@@ -62,17 +62,17 @@ impl DutyKind {
         DutyKind::BuilderRequests,
     ];
 
-    /// The number on the wire.
+    /// Returns the number that identifies this kind on the wire.
     pub const fn number(self) -> u8 {
         self as u8
     }
 
-    /// The kind of that number; numbers that are deprecated or unknown have none.
+    /// Returns the kind with this wire number, or `None` if the number is deprecated or unknown.
     pub fn from_number(number: i64) -> Option<DutyKind> {
         DutyKind::ALL.into_iter().find(|kind| i64::from(kind.number()) == number)
     }
 
-    /// The name operators' dashboards use.
+    /// Returns the name that appears in operators' dashboards.
     pub const fn name(self) -> &'static str {
         match self {
             DutyKind::Proposer => "proposer",
@@ -119,7 +119,7 @@ impl DutyKind {
         matches!(self, DutyKind::Attester | DutyKind::PayloadAttestation)
     }
 
-    /// Whether partial signatures for it are gathered while the cluster runs.
+    /// Whether a running cluster collects partial signatures for this kind of duty.
     pub const fn is_signed(self) -> bool {
         !matches!(self, DutyKind::Signature | DutyKind::BuilderRegistration | DutyKind::InfoSync)
     }
@@ -131,22 +131,22 @@ impl fmt::Display for DutyKind {
     }
 }
 
-/// One duty of the whole cluster: all its validators that share slot and kind.
+/// Identifies a duty by slot and kind. One duty covers all of the cluster's validators that have this work in this slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Duty {
-    /// The slot it belongs to.
+    /// The duty's slot.
     pub slot: Slot,
-    /// What is to be done.
+    /// The kind of work.
     pub kind: DutyKind,
 }
 
 impl Duty {
-    /// The duty of that slot and kind.
+    /// Creates a duty from its slot and kind.
     pub const fn new(slot: Slot, kind: DutyKind) -> Duty {
         Duty { slot, kind }
     }
 
-    /// What rotates the leader: slot plus kind (docs/protocol/wire.md 4.4).
+    /// Returns the offset that rotates the leader: the slot plus the kind's wire number (docs/protocol/wire.md 4.4).
     pub const fn leader_offset(self) -> u64 {
         self.slot.0.wrapping_add(self.kind.number() as u64)
     }

@@ -1,4 +1,4 @@
-//! The engine: routes each input to its handler, and ends duties.
+//! The engine's top level: routes each input to its handler, and cleans up expired duties.
 
 mod aggregate;
 mod agree;
@@ -60,13 +60,13 @@ use crate::{
     Partial, Reason, RequestId,
 };
 
-/// The most jobs that the workers may have at the same time. A submission beyond that is refused.
+/// The maximum number of concurrent worker jobs. Submissions beyond this are rejected.
 const MAX_JOBS: usize = 4_096;
 
-/// Slots after which the engine gives up a job, because the worker has lost it.
+/// How many slots the engine waits for a job before it assumes that the worker lost it.
 const JOB_TIMEOUT_SLOTS: u64 = 2;
 
-/// How much an engine holds. All of it is bounded by duties alive × peers × validators.
+/// Counts of the items that an engine keeps in memory. All are bounded by live duties × peers × validators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Holdings {
     /// Epochs whose duties are known.
@@ -75,7 +75,7 @@ pub struct Holdings {
     pub agreements: usize,
     /// Values that the consensus instances hold.
     pub values: usize,
-    /// Bytes of these values, as they are encoded.
+    /// Total encoded size of the consensus values, in bytes.
     pub bytes: usize,
     /// Duties with partial signatures.
     pub collections: usize,
@@ -83,7 +83,7 @@ pub struct Holdings {
     pub partials: usize,
     /// Requests of the validator client that wait for a response.
     pub requests: usize,
-    /// Jobs with the workers.
+    /// Worker jobs in progress.
     pub jobs: usize,
     /// The peers' watermarks, one for each validator and peer.
     pub peer_watermarks: usize,
@@ -92,51 +92,51 @@ pub struct Holdings {
 /// A duty that this node expects, and has reported neither as done nor as missed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenDuty {
-    /// The duty.
+    /// The duty's slot and kind.
     pub duty: Duty,
-    /// The validators for which it is open.
+    /// The validators that have not completed the duty yet.
     pub keys: BTreeSet<GroupKey>,
     /// The block that the cluster has decided on, if this is a proposal and this node knows the decision and has not refused it.
     pub decided_block: Option<Root>,
 }
 
-/// All duties of a node, from their beginning to their end.
+/// The deterministic state machine that runs all of a node's duties, from their start to their publication.
 ///
 /// # What the caller must do
 ///
-/// 1. Create the engine with [`new`](Engine::new). If an earlier process has stored the peers' watermarks, pass them to
+/// 1. Create the engine with [`new`](Engine::new). If an earlier process stored the peers' watermarks, pass them to
 ///    [`remembering`](Engine::remembering) before the first step.
-/// 2. Step with [`Input::Tick`], which makes the engine request the duties. Then pass the stored brake as [`Input::Brake`], changed
-///    fee recipients as [`Input::FeeRecipients`], and the selection proofs that an earlier process has stored as [`Input::Partials`].
-/// 3. Pass every event to [`step`](Engine::step), and carry out the outputs in their order. Sign each consensus message to all peers, and
-///    return it as [`Input::Consensus`] before the next event.
+/// 2. Step with [`Input::Tick`], which makes the engine request the duties. Then pass the stored brake as [`Input::Brake`], changed fee
+///    recipients as [`Input::FeeRecipients`], and the selection proofs that an earlier process stored as [`Input::Partials`].
+/// 3. Pass every event to [`step`](Engine::step), and execute the outputs in order. Sign each consensus message addressed to all peers, and
+///    feed it back as [`Input::Consensus`] before the next event.
 /// 4. After every event, read [`deadline`](Engine::deadline) again, and step with [`Input::Tick`] at that time if nothing else has
 ///    happened.
 ///
-/// Respond to each output with the input that its documentation names, also after a failure. The engine has no timeout for
-/// [`Output::Fetch`], [`Output::CheckBlock`], [`Output::CheckLiveness`], [`Output::Consult`] and [`Output::Permit`], so a missing
-/// response can stall the duty or the doppelganger check.
+/// Respond to each output with the input given in its documentation, even after a failure. The engine has no timeout for [`Output::Fetch`],
+/// [`Output::CheckBlock`], [`Output::CheckLiveness`], [`Output::Consult`] and [`Output::Permit`], so a missing response can stall the duty
+/// or the doppelganger check.
 ///
-/// The engine relies on the caller to authenticate the peer that an input names, to verify the signatures of consensus messages and their
-/// justifications, and to give each request of a validator client a new [`RequestId`]. The hash, bytes and content of a
-/// [`Value`](crate::Value) must belong together. Partial signatures need not be verified beforehand.
+/// The engine relies on the caller to authenticate the peer named in an input, to verify the signatures of consensus messages and their
+/// justifications, and to give each validator client request a new [`RequestId`]. The hash, bytes and content of a [`Value`](crate::Value)
+/// must match each other. Partial signatures need not be verified beforehand.
 ///
 /// # What the engine promises
 ///
 /// - It performs no I/O and reads no clock. The same configuration, stored watermarks, inputs and times give the same outputs.
 /// - It sends a partial signature of an attestation or a block only after [`Input::Permitted`] has granted that signing root.
-/// - It responds to each request of a validator client with an [`Output::Answer`], which is a refusal if the request has waited too long.
-/// - It gives up a worker's job in the second slot after the one in which the job began, and ignores a later outcome.
-/// - It sends no votes for a slot that began before the engine was created, since an earlier process may have voted in that slot.
+/// - It responds to each validator client request with an [`Output::Respond`], which is a rejection if the request timed out.
+/// - It abandons a worker's job two slots after the slot in which the job started, and ignores a later result.
+/// - It sends no votes for a slot that started before the engine was created, since an earlier process may have voted in that slot.
 pub struct Engine {
     config: Config,
     window: Window,
     now: Time,
-    /// When this process began. The node does not vote in instances that may have begun earlier.
+    /// When this process started. The node does not vote in instances that may have started earlier.
     began: Time,
     /// When this node first connected to a peer.
     first_connected: Option<Time>,
-    /// When this node was told to stop.
+    /// When this node was asked to shut down, if it was.
     leaves_since: Option<Time>,
     schedule: Schedule,
     heads: Heads,
@@ -154,33 +154,33 @@ pub struct Engine {
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
     announced: statuses::Announced,
-    /// For each kind of duty: how often the round timeout had to double lately.
+    /// For each duty kind, how many times the round timeout had to double in the latest decided instance.
     doublings: BTreeMap<DutyKind, u32>,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
-    /// What the nodes' priorities have in common, as last agreed on.
+    /// The priorities that the nodes have in common, from the latest agreement.
     common: Option<Arc<CommonPriorities>>,
     selections: Selections,
-    /// The running jobs, each with the slot in which it began.
+    /// The running jobs, each with the slot in which it started.
     jobs: BTreeMap<JobId, (Slot, Job)>,
     next_job: u64,
     swept: Slot,
     rollback: RollbackCheck,
-    /// The peers that run twice.
+    /// The peers that are running two processes at once.
     duplicated_peers: BTreeSet<PeerIndex>,
 }
 
 /// The context of a worker's job, which the engine needs to handle the outcome.
 enum Job {
-    /// Combining partial signatures of the duty for these seats.
+    /// Combining the duty's partial signatures for these assignments.
     Combine { duty: Duty, assignments: Vec<Assignment>, since: Time },
     /// Verifying a submission of the validator client.
     Submission { request: RequestId, items: Vec<SubmittedItem> },
     /// Verifying the partial RANDAO reveal in the validator client's request for a block.
     Randao { request: RequestId, slot: Slot, key: GroupKey, partial: Box<Partial> },
-    /// Verifying complete selection proofs that a peer has shown.
+    /// Verifying complete selection proofs found in a peer's aggregates or contributions.
     Proofs(Vec<proofs::ShownProof>),
-    /// Verifying that a peer signs with its share of this node's lock.
+    /// Verifying that a peer signs with its key share from this node's cluster lock.
     Share { peer: PeerIndex, epoch: eth::Epoch },
     /// Verifying the partial selection proofs in the validator client's request for complete proofs.
     Selections {
@@ -190,7 +190,7 @@ enum Job {
     },
 }
 
-/// One item of a submission: refused already, or waiting for its signature to be verified.
+/// One item of a validator client's submission: rejected, already known, or waiting for signature verification.
 #[expect(clippy::large_enum_variant, reason = "of a submission nearly every item is of the large kind")]
 enum SubmittedItem {
     Refused(Reason),
@@ -206,10 +206,10 @@ enum SubmittedItem {
 }
 
 impl Engine {
-    /// An engine that begins at `now`. It has no outputs until the first [`step`](Engine::step).
+    /// Creates an engine that starts at `now`. It produces no outputs until the first [`step`](Engine::step).
     ///
     /// # Panics
-    /// The threshold is below [`qbft::minimum_threshold`] for the number of peers.
+    /// Panics if the threshold is below [`qbft::minimum_threshold`] for the number of peers.
     pub fn new(config: Config, now: Time) -> Engine {
         assert!(
             config.threshold >= qbft::minimum_threshold(config.peers),
@@ -254,7 +254,7 @@ impl Engine {
         self
     }
 
-    /// The number of the next job.
+    /// Returns the ID that the next job will get.
     pub fn next_job(&self) -> JobId {
         JobId(self.next_job)
     }
@@ -331,19 +331,21 @@ impl Engine {
         self.run_due_work(out);
     }
 
-    /// Drops what the engine remembers only to save work: which duties wait, and until when nothing is due. That must change no output and
-    /// no deadline, which the simulator checks.
+    /// Clears the engine's caches: which duties are waiting, and when the next timer fires. This must not change any output or deadline,
+    /// which the simulator checks.
     pub fn forget_cached_times(&mut self) {
         self.schedule.forget_cached_times();
         self.duties.forget_cached_times();
     }
 
-    /// Adds the known duties that a beacon node's response omits, as [`Input::Resolved`] does. This is for other readers of the response.
+    /// Adds the known duties that a beacon node's response omits, as [`Input::Resolved`] does. For code outside the engine that also uses
+    /// the response.
     pub fn add_omitted_duties(&self, duties: &mut crate::EpochDuties) {
         self.schedule.add_omitted(duties);
     }
 
-    /// The open duties. If the caller finds one on the chain, because peers have published it, it steps with [`Input::Published`].
+    /// Returns the duties that are neither done nor missed yet. If the caller finds one on chain, because peers published it, it should
+    /// step with [`Input::Published`].
     pub fn open_duties(&self) -> Vec<OpenDuty> {
         let open = |(duty, state): (&Duty, &DutyState)| {
             let mut keys: BTreeSet<GroupKey> =
@@ -364,12 +366,12 @@ impl Engine {
         self.duties.iter().filter_map(open).collect()
     }
 
-    /// Partial signatures that make a group signature.
+    /// Returns the number of partial signatures needed for a group signature.
     pub fn threshold(&self) -> usize {
         self.config.threshold
     }
 
-    /// The slot of that moment.
+    /// Returns the slot that contains `now`.
     pub fn slot_at(&self, now: Time) -> Slot {
         self.window.slot_at(now)
     }
@@ -391,7 +393,7 @@ impl Engine {
         }
     }
 
-    /// Refuses requests that have waited long enough, with a reason that shows how far their duty came.
+    /// Rejects the duty's timed-out validator client requests, with a reason that shows how far the duty got.
     fn expire_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let proposer = self.schedule.proposer(&self.window, duty.slot);
         let progress = Progress {
@@ -406,21 +408,21 @@ impl Engine {
         self.refuse_held_requests(duty, reason, out);
     }
 
-    /// Ends all requests held for the duty.
+    /// Rejects all validator client requests held for the duty.
     fn refuse_held_requests(&mut self, duty: Duty, why: Reason, out: &mut Vec<Output>) {
         for (request, _) in self.duties.release(duty) {
             refuse(request, why, out);
         }
     }
 
-    /// Holds a request until its duty is decided, or until it has waited long enough.
+    /// Holds a validator client request until its duty is decided or the request times out.
     fn hold_request(&mut self, duty: Duty, request: RequestId, query: ClientQuery, out: &mut Vec<Output>) {
         if !self.duties.hold(duty, request, query) {
             refuse(request, Reason::TooManyRequests, out);
         }
     }
 
-    /// Drops the state of everything that is over. No other place drops any.
+    /// Reports missed duties and drops all expired state. This is the only place that drops it.
     fn sweep(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
         let mut to_report = Vec::new();
@@ -443,7 +445,7 @@ impl Engine {
         self.schedule.evict(&self.window, now);
     }
 
-    /// Gives up lost jobs: refuses the requests that wait for them, and combines signatures again.
+    /// Abandons timed-out jobs: rejects the requests that wait for them, and retries signature combination.
     fn abandon_jobs(&mut self, out: &mut Vec<Output>) {
         let slot = self.window.slot_at(self.now);
         let over = self.jobs.iter().filter(|(_, (since, _))| slot.0 >= since.0 + JOB_TIMEOUT_SLOTS);
@@ -461,7 +463,7 @@ impl Engine {
         }
     }
 
-    /// How much state the engine has now.
+    /// Returns counts of the items that the engine currently keeps in memory.
     pub fn holdings(&self) -> Holdings {
         let mut holdings = Holdings {
             epochs: self.schedule.len(),
@@ -482,7 +484,7 @@ impl Engine {
         holdings
     }
 
-    /// When the duty is over and its messages are of no more use.
+    /// Returns when the duty expires and its messages become useless.
     pub fn deadline_of(&self, duty: Duty) -> Time {
         self.window.deadline(duty)
     }
@@ -515,7 +517,7 @@ impl Engine {
         self.config.validators.contains_key(key)
     }
 
-    /// The agreement on the duty, created at its first use.
+    /// Returns the duty's consensus state, creating it on first use.
     fn agreement(&mut self, duty: Duty) -> &mut Agreement {
         let Engine { duties, config, window, began, first_connected, rollback, doublings, .. } = self;
         duties.state(duty).agreement.get_or_insert_with(|| {
@@ -531,10 +533,10 @@ impl Engine {
         })
     }
 
-    /// Expects these seats to do the duty. A seat that is expected already is not reported again.
+    /// Marks these assignments as expected for the duty, and emits an event for each new one.
     ///
-    /// A seat may have done the duty already: a node that has just started publishes what its peers' partial signatures complete, even
-    /// before it knows its duties.
+    /// An assignment may already be done: a node that has just started publishes any signature that its peers' partial signatures complete,
+    /// even before it knows its duties.
     fn expect_assignments(&mut self, duty: Duty, assignments: Vec<Assignment>, out: &mut Vec<Output>) {
         for assignment in assignments {
             let state = self.duties.state(duty);
@@ -548,7 +550,7 @@ impl Engine {
     }
 }
 
-/// Answers a request with a refusal.
+/// Responds to a validator client request with a rejection.
 fn refuse(request: RequestId, reason: Reason, out: &mut Vec<Output>) {
     out.push(Output::Respond { request, response: ClientResponse::Refused(reason) });
 }

@@ -1,4 +1,4 @@
-//! What the engine reports for the log, the metrics and the dashboard.
+//! Events that the engine emits for logs, metrics and the dashboard.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,10 +17,10 @@ use crate::{
     TrustReason,
 };
 
-/// An event to count or to log. A notice steers nothing: a caller that drops all notices does its duties just the same.
+/// An event to log or count. Events are purely informational: a caller that drops them all still performs its duties correctly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineEvent {
-    /// The duty's instance began.
+    /// The duty's consensus instance started.
     Started(Duty),
     /// A round timed out.
     RoundTimeout {
@@ -28,25 +28,25 @@ pub enum EngineEvent {
         duty: Duty,
         /// The round that ended.
         round: Round,
-        /// Its leader.
+        /// The round's leader.
         leader: PeerIndex,
-        /// What was waited for.
+        /// What the round was still waiting for.
         missing: qbft::Missing,
     },
-    /// This node has asked its peers to skip a round. The round ends early only if a quorum asks.
+    /// This node requested to skip a round. The round ends early only if a quorum requests it.
     SkipRequested {
         /// The duty.
         duty: Duty,
-        /// The round to leave.
+        /// The round to skip.
         round: Round,
-        /// Its leader.
+        /// The round's leader.
         leader: PeerIndex,
-        /// Why.
+        /// Why this node wants to skip the round.
         cause: SkipCause,
     },
     /// The cluster's protocol is known for the first time, or has changed.
     Protocol(ClusterProtocol),
-    /// The beacon nodes were reviewed, which happens once a slot. The notices of what has changed follow.
+    /// The result of the beacon node health review, which runs once per slot. Events for any changes follow.
     BeaconNodes(Arc<Overview>),
     /// The condition of one of this node's beacon nodes has changed.
     BeaconNode {
@@ -55,11 +55,11 @@ pub enum EngineEvent {
         /// Its new condition.
         condition: Condition,
     },
-    /// The cluster's beacon nodes have split on their checkpoints, or a node has changed sides. Without sides, the split is over.
+    /// The cluster's beacon nodes disagree on the checkpoints, or a node has changed sides. An empty list means that the split is over.
     Split(Vec<Side>),
-    /// What a bug in one client can do to the cluster has changed.
+    /// The cluster's exposure to a bug in a single client has changed.
     Exposure(Exposure),
-    /// The cluster agreed.
+    /// The cluster reached consensus on the duty's value.
     Decided {
         /// The duty.
         duty: Duty,
@@ -67,37 +67,38 @@ pub enum EngineEvent {
         value: Hash,
         /// The round of the decision.
         round: Round,
-        /// Its leader.
+        /// The deciding round's leader.
         leader: PeerIndex,
-        /// Time since this node started the instance, in nanoseconds; none when it never did.
+        /// Nanoseconds since this node started the instance, or `None` if it never did.
         duration_ns: Option<i64>,
     },
-    /// The decided block is the choice of this leader. That of the deciding round may only have been bound to it.
+    /// Identifies the leader that originally chose the decided block. The deciding round's leader may only have been obliged to re-propose
+    /// it.
     BlockChosen {
-        /// The proposal.
+        /// The proposer duty.
         duty: Duty,
-        /// The leader.
+        /// The leader that chose the block.
         leader: PeerIndex,
     },
-    /// A block is decided whose proposal this node has seen.
+    /// A block was decided, and this node saw which leader proposed it.
     BlockLed {
         /// The duty.
         duty: Duty,
-        /// Who has led it, and whose turn it was.
+        /// Which node proposed the block, and whose turn it was.
         lead: Lead,
     },
-    /// This node needs a value that votes have named, and no peer has sent it on request. The duty continues if it still arrives.
+    /// This node needs a value that votes refer to, and no peer sent it on request. The duty continues if the value still arrives.
     ValueMissing {
         /// The duty.
         duty: Duty,
         /// The value's hash.
         value: Hash,
-        /// The peers that have delivered votes for the value and have not answered.
+        /// The peers that delivered votes for the value but did not respond to the request for it.
         senders: Vec<PeerIndex>,
     },
-    /// Peers have not seen this node's signed block in time, so it has sent one of them the whole block to publish.
+    /// Peers did not see this node's signed block on chain in time, so this node sent one of them the full block to publish.
     BlockCopied {
-        /// The proposal.
+        /// The proposer duty.
         duty: Duty,
         /// The peer that gets the copy.
         to: PeerIndex,
@@ -108,66 +109,67 @@ pub enum EngineEvent {
         duty: Duty,
         /// The round of the proposal.
         round: Round,
-        /// Its leader.
+        /// The leader that proposed the value.
         leader: PeerIndex,
-        /// Why.
+        /// Why the value was refused.
         reason: Reason,
         /// The slashing ledger's reason, if the ledger refused the value.
         rejection: Option<Rejection>,
     },
-    /// The local beacon node knows a block that a value builds on or attests to, but has not verified it. The verdict on the value waits.
+    /// The local beacon node knows the block that a value builds on or attests to, but has not verified it. Validation of the value is
+    /// deferred.
     BlockOptimistic {
         /// The duty.
         duty: Duty,
-        /// The block.
+        /// The optimistic block's root.
         block: Root,
     },
-    /// The local beacon node gave a value that rests on a block which is not verified. The engine drops the value and requests another.
+    /// The local beacon node returned a value based on an unverified block. The engine drops the value and requests another.
     OwnValueOptimistic {
         /// The duty.
         duty: Duty,
-        /// The block.
+        /// The unverified block's root.
         block: Root,
     },
     /// This node may not sign the decided value, for one validator or for all.
     SigningRefused {
         /// The duty.
         duty: Duty,
-        /// The validator, where the refusal is about one.
+        /// The affected validator, or `None` if all are affected.
         key: Option<GroupKey>,
-        /// Why.
+        /// Why signing was refused.
         rejection: Rejection,
     },
-    /// A peer did something that an honest peer does not.
+    /// A peer did something that an honest peer never would.
     Fault {
-        /// The peer.
+        /// The misbehaving peer.
         peer: PeerIndex,
         /// The duty it concerned.
         duty: Duty,
-        /// What it did.
+        /// What the peer did.
         why: DutyFault,
     },
-    /// Partial signatures arrived from a share.
+    /// Partial signatures from one key share were stored.
     PartialsStored {
         /// The duty.
         duty: Duty,
-        /// The share.
+        /// The index of the key share that signed.
         share: ShareIndex,
-        /// How many.
+        /// The number of partial signatures.
         count: usize,
     },
-    /// The members' validator clients signed different head blocks.
+    /// The nodes' validator clients signed different head blocks in their sync committee messages.
     HeadsDiffered {
         /// The duty.
         duty: Duty,
-        /// How many different ones.
+        /// The number of distinct heads.
         heads: usize,
     },
     /// Group signatures were completed.
     Aggregated {
         /// The duty.
         duty: Duty,
-        /// How many.
+        /// The number of group signatures.
         count: usize,
         /// How long combining them took, in nanoseconds.
         duration_ns: i64,
@@ -183,32 +185,31 @@ pub enum EngineEvent {
     Over(DutyReport),
     /// The duty's deadline has passed for all its validators.
     Closed(Tally),
-    /// This share has signed an exit of the validator, in this duty.
+    /// The given key share signed a voluntary exit for the validator, as part of the given duty.
     ExitSigned(GroupKey, ShareIndex, Duty),
     /// The duty's deadline has passed, and the cluster has not agreed.
     Undecided(Duty),
-    /// The cluster has agreed on what its nodes' priorities have in common.
+    /// The cluster agreed on the priorities that its nodes have in common.
     PrioritiesAgreed {
         /// The duty.
         duty: Duty,
         /// The common priorities.
         common: Arc<CommonPriorities>,
     },
-    /// Another client has attested with the whole keys of validators, so the doppelganger check begins again.
+    /// Another client attested with some validators' full keys, so the doppelganger check starts over.
     DoppelgangerFound {
         /// The epoch of the attestations.
         epoch: Epoch,
-        /// The validators.
+        /// The validators that attested.
         validators: BTreeSet<GroupKey>,
-        /// How many epochs in a row must now be quiet.
+        /// How many consecutive epochs must now pass without an attestation.
         epochs: u64,
     },
     /// The doppelganger check has ended, and the node signs from now on.
     DoppelgangerCheckEnded(DoppelgangerEnd),
-    /// The ledger is trusted from now on. It is used as soon as it has recorded what peers have seen.
+    /// The rollback check now trusts the ledger. Signing starts once the ledger has recorded the signatures that peers have seen.
     LedgerTrusted(TrustReason),
-    /// The ledger is not the one that was written last: peers have seen signatures that it does not hold. Its floors have been raised to
-    /// cover those signatures.
+    /// The ledger is out of date: peers have seen signatures that it does not contain. Its floors were raised to cover those signatures.
     LedgerBehind {
         /// How many validators are affected.
         validators: usize,
@@ -219,9 +220,9 @@ pub enum EngineEvent {
         /// The peers that have seen more than the ledger held.
         peers: Vec<PeerIndex>,
     },
-    /// A peer claims to have seen what this node cannot have signed yet.
+    /// A peer claims to have seen signatures that this node cannot have made yet.
     FalseWatermarks(PeerIndex),
-    /// This node's duplicate status, which follows from its peers' reports, has changed.
+    /// The peers' reports have changed this node's view of whether a second process is running with its identity.
     RunsTwice {
         /// The new status.
         status: DuplicateStatus,
@@ -230,22 +231,22 @@ pub enum EngineEvent {
         /// The oldest other process.
         other: Option<InstanceId>,
     },
-    /// A peer runs twice: two of its processes are running.
+    /// Two processes are running with the same peer's identity.
     PeerRunsTwice {
         /// The peer.
         peer: PeerIndex,
-        /// The process that began first.
+        /// The process that started first.
         older: InstanceId,
-        /// The other.
+        /// The process that started later.
         newer: InstanceId,
     },
-    /// The peer no longer runs twice.
+    /// The peer is back to running a single process.
     PeerRunsOnce(PeerIndex),
-    /// These slashed validators hold the brake now. If there is none, the node signs again.
+    /// The slashed validators that currently keep the brake engaged. If the list is empty, the node signs again.
     Brake(Vec<eth::ValidatorIndex>),
 }
 
-/// Why a node asks to skip a round.
+/// Why a node requests to skip a consensus round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SkipCause {
     /// The leader is disconnected, silent, or has nothing to propose.
@@ -254,7 +255,7 @@ pub enum SkipCause {
     ViewsDiffer,
     /// This node has refused the leader's value.
     ValueRefused,
-    /// The round has taken longer than the measured round trips explain.
+    /// The round has taken longer than the measured round-trip times can explain.
     TimedOut,
 }
 
@@ -270,30 +271,30 @@ impl SkipCause {
     }
 }
 
-/// What a peer did that an honest peer does not.
+/// The ways in which a peer can misbehave during a duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DutyFault {
-    /// It broke a rule of consensus.
+    /// The peer violated the consensus protocol.
     Consensus(qbft::FaultKind),
-    /// It named more values than there are leaders.
+    /// The peer referred to more distinct values than there are leaders.
     TooManyValues,
-    /// It named more than [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES) of values in undecided duties.
+    /// The peer referred to more than [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES) of values in undecided duties.
     TooLargeValues,
-    /// It signed for a validator that is not the cluster's.
+    /// The peer signed for a validator outside the cluster.
     ForeignValidator,
-    /// It sent another peer's share.
+    /// The peer sent a partial signature with another peer's share index.
     ForeignShare,
-    /// It signed something else than the duty.
+    /// The peer signed a message that does not belong to the duty.
     OtherDuty,
-    /// Its share has signed two different things, or has made a wrong signature before.
+    /// The peer's key share signed two different messages, or previously produced an invalid signature.
     ConflictingPartial,
-    /// It keeps signing exits of one validator.
+    /// The peer keeps signing exits for the same validator.
     TooManyExits,
-    /// Its partial signature is wrong.
+    /// The peer's partial signature is invalid.
     WrongPartial,
-    /// It keeps requesting a value that it has been sent.
+    /// The peer keeps requesting a value that it was already sent.
     TooManyValueRequests,
-    /// It sent a payload that does not belong to the decided block, or is not what it had said of it.
+    /// The peer sent a payload that does not match the decided block, or what the peer had claimed about the payload.
     WrongPayload,
 }
 
@@ -319,7 +320,7 @@ impl fmt::Display for DutyFault {
     }
 }
 
-/// What became of one validator's duty.
+/// The outcome of one validator's duty: done or missed, and who took part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DutyReport {
     /// The duty.
@@ -343,10 +344,10 @@ pub struct Tally {
     pub duty: Duty,
     /// How many validators had the duty. A validator counts once for each sync subcommittee.
     pub expected: usize,
-    /// How many of these validators have done the duty.
+    /// How many of the expected validators completed the duty.
     pub done: usize,
-    /// Why the other validators have missed the duty, each reason once.
+    /// The distinct reasons why the remaining validators missed the duty.
     pub missed: BTreeSet<Reason>,
-    /// By peer, in the operators' order: for how many validators its partial signature came, however late.
+    /// For each peer, in operator order, the number of validators for which its partial signature arrived, even if late.
     pub partials: Vec<usize>,
 }

@@ -22,26 +22,28 @@ use crate::{
     ValidatorConfig, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
-/// What goes into [`crate::Engine::step`].
+/// An event for the engine to handle, passed to [`crate::Engine::step`].
 #[derive(Debug)]
 pub enum Input {
-    /// Nothing but time has passed.
+    /// Only time has passed. Runs any timers that are due.
     Tick,
-    /// The node is to stop. Go on stepping until [`Engine::may_stop`](crate::Engine::may_stop).
+    /// Starts a graceful shutdown. Keep stepping until [`Engine::may_stop`](crate::Engine::may_stop) returns true.
     Leave,
     /// The fee recipients of all validators for which the operators have changed them.
     FeeRecipients(BTreeMap<GroupKey, ValidatorConfig>),
     /// The operators have agreed on these builders. The list replaces any earlier one.
     Builders(cluster::builders::BuilderList),
-    /// A node without a setting of its own now takes builders' blocks, or no longer does, because its peers do so.
+    /// Sets whether the node accepts builder blocks. Sent when a node without its own setting follows a change among its peers.
     TakesBuilders(bool),
-    /// The brake as the disk has it: at the start, and when the operator has acknowledged a slashing.
+    /// The brake record from disk. Sent at startup, and when the operator acknowledges a slashing.
     Brake(BrakeRecord),
-    /// Whether more peers than may lie show that the node's key shares are replaced. Meanwhile it signs no attestation and no block.
+    /// Whether more than f peers indicate that this node's key shares have been replaced. While true, the node signs no attestations or
+    /// blocks.
     SharesContradicted(bool),
-    /// The peers that may know of an end of the key shares which this restored node lacks. Their attestations do not end its wait.
+    /// The peers that may know of a key share expiry that this restored node has missed. Their attestations do not end its doppelganger
+    /// check.
     DoubtedPeers(BTreeSet<PeerIndex>),
-    /// All validators of the cluster that the beacon nodes show as recently slashed, whenever that changes.
+    /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
     /// The duties of an epoch, as the beacon node reports them.
     Resolved(EpochDuties),
@@ -54,51 +56,51 @@ pub enum Input {
         /// The head.
         head: Head,
     },
-    /// A beacon node was asked for its sync status. The caller asks each one in every slot, and a spare only while
-    /// [`Ranking::needs_spares`](crate::beacon_nodes::Ranking::needs_spares).
+    /// The result of polling a beacon node's sync status. The caller polls each one every slot, but a spare only while
+    /// [`Ranking::needs_spares`](crate::beacon_nodes::Ranking::needs_spares) is set.
     SyncStatus {
         /// The beacon node.
         source: BeaconNodeId,
-        /// Its status, or `None` if the request has failed.
+        /// The sync status, or `None` if the request failed.
         status: Option<SyncStatus>,
     },
-    /// A beacon node has named its clients, or the operator has named them for it.
+    /// The consensus and execution clients that a beacon node runs, as reported by it or configured by the operator.
     Clients {
         /// The beacon node.
         source: BeaconNodeId,
-        /// The clients. One that is not named stays as it was.
+        /// The clients. An omitted client keeps its previous value.
         clients: Clients,
     },
     /// The response to [`crate::Output::PollCheckpoints`].
     CheckpointsPolled {
         /// The beacon node.
         source: BeaconNodeId,
-        /// The slot that was asked for.
+        /// The slot that was polled.
         slot: Slot,
-        /// Its attestation data, or `None` if the request has failed.
+        /// The beacon node's attestation data, or `None` if the request failed.
         data: Option<AttestationData>,
     },
     /// The response to [`crate::Output::Fetch`]: the value that this node would propose.
     Fetched {
         /// The duty it was fetched for.
         duty: Duty,
-        /// The value.
+        /// The fetched value.
         value: Value,
-        /// What else the beacon node has reported.
+        /// Metadata that the beacon node returned with the value.
         info: FetchInfo,
     },
     /// The beacon node has returned no value. For a payload attestation this also means that it has seen no block of the slot.
     FetchFailed {
         /// The duty it was fetched for.
         duty: Duty,
-        /// The beacon node that the request has named, if any.
+        /// The beacon node that the request was addressed to, if any.
         source: Option<BeaconNodeId>,
     },
-    /// While it builds the duty's block, a beacon node has shown the payload of its head (Gloas).
+    /// A beacon node reported its head's payload while building the duty's block (Gloas).
     HeadPayload {
         /// The duty whose block is being built.
         duty: Duty,
-        /// The payload.
+        /// The payload that the beacon node's head committed to.
         payload: HeadPayload,
     },
     /// The response to [`crate::Output::CheckBlock`], for a block that a value builds on or attests to.
@@ -111,34 +113,35 @@ pub enum Input {
         source: Option<BeaconNodeId>,
         /// Whether the beacon node knows the block and has verified it.
         status: BlockStatus,
-        /// Where a known block stands in the beacon node's chain.
+        /// The block's position in the beacon node's chain, if the block is known.
         position: BlockPosition,
     },
     /// The response to [`crate::Output::CheckLiveness`].
     Liveness {
         /// The epoch.
         epoch: Epoch,
-        /// The cluster's validators that have attested in it. `None` if no beacon node could report that.
+        /// The cluster's validators that attested in the epoch. `None` if no beacon node could report them.
         live: Option<BTreeSet<GroupKey>>,
     },
     /// The beacon node has accepted or refused a publication.
     Published {
         /// The duty that was published.
         duty: Duty,
-        /// The seats it was published for.
+        /// The assignments that the publication covers.
         assignments: Vec<Assignment>,
         /// Whether the beacon node has accepted the publication.
         accepted: bool,
     },
 
-    /// A consensus message whose signatures the caller has verified. This node's own broadcasts return this way once they are signed.
+    /// A consensus message whose signatures the caller has verified. This node's own broadcasts are also fed back this way once they are
+    /// signed.
     Consensus {
         /// The peer whose connection delivered the message, or this node. It need not be the message's signer.
         from: PeerIndex,
         /// The message.
         message: ConsensusMessage,
     },
-    /// Partial signatures of a peer, not verified.
+    /// Unverified partial signatures from a peer.
     Partials {
         /// The peer they came from, authenticated by the connection.
         from: PeerIndex,
@@ -160,15 +163,15 @@ pub enum Input {
     PeerInfo {
         /// The peer.
         peer: PeerIndex,
-        /// Whether it reads values with several contributions of one validator (docs/protocol/wire.md 4.7).
+        /// Whether the peer accepts values with several sync contributions for one validator (docs/protocol/wire.md 4.7).
         reads_plural_contributions: bool,
     },
 
-    /// The response to [`crate::Output::ExchangePriorities`]. There is none if the priorities could not be scored.
+    /// The response to [`crate::Output::ExchangePriorities`]. Not sent if the priorities could not be scored.
     Priorities {
         /// The slot of the exchange.
         slot: Slot,
-        /// What the nodes' priorities have in common.
+        /// The priorities that the nodes have in common.
         value: Value,
     },
     /// A peer's clock was measured. That happens when it connects, then regularly, and after [`crate::Output::MeasureClocks`].
@@ -178,8 +181,8 @@ pub enum Input {
         /// The measurement.
         sample: ClockSample,
     },
-    /// The machine's wall time was compared with the node's clock. The caller does so once a second, since the engine counts these
-    /// inputs; it may leave them out while the two clocks stay equal.
+    /// The result of comparing the machine's wall time with the node's clock. Send it once a second, since the engine counts these inputs.
+    /// It may be omitted while the two clocks are equal.
     WallTime {
         /// How far wall time is ahead, in nanoseconds.
         ahead_ns: i64,
@@ -204,9 +207,9 @@ pub enum Input {
     Consulted {
         /// The duty for which the value was checked.
         duty: Duty,
-        /// The value judged.
+        /// The hash of the value that was checked.
         value: Hash,
-        /// Validators that may not sign it, with the reason.
+        /// The validators that may not sign the value, each with the reason.
         refused: Vec<(GroupKey, Rejection)>,
     },
     /// The response to [`crate::Output::Permit`]. Whatever the permit grants is on disk.
@@ -235,45 +238,44 @@ pub enum Input {
     },
     /// The peer is connected, but does not speak the protocol of the rollback check.
     WatermarksUnsupported(PeerIndex),
-    /// The outcome of [`crate::Output::FastForward`]: the validators whose floors were raised, on disk.
+    /// The result of [`crate::Output::FastForward`]: the validators whose ledger floors were raised. The change is already on disk.
     FastForwarded(Result<Vec<Behind>, Rejection>),
 
     /// The outcome of [`crate::Output::Verify`].
     Verified {
-        /// The job.
+        /// The job's ID.
         job: JobId,
-        /// By item: whether the signature is good.
+        /// For each item of the job, whether its signature is valid.
         good: Vec<bool>,
     },
     /// The outcome of [`crate::Output::Combine`].
     Combined {
-        /// The job.
+        /// The job's ID.
         job: JobId,
-        /// By item.
+        /// One outcome for each item of the job.
         outcomes: Vec<Combination>,
     },
 }
 
-/// One of this node's beacon nodes, by its position among the configured ones. The fallbacks come after the main ones, and the
-/// spares last.
+/// Identifies one of this node's beacon nodes by its position in the configuration: main ones first, then fallbacks, then spares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BeaconNodeId(pub u8);
 
-/// What a beacon node has reported beside a value.
+/// Metadata that a beacon node returned along with a fetched value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FetchInfo {
     /// The beacon node. If the value took several requests, this is the beacon node that responded first.
     pub source: BeaconNodeId,
-    /// What the payload of a block pays, in Gwei, if the beacon node reports it.
+    /// The block's execution payload value in Gwei, if the beacon node reports it.
     pub payload_gwei: Option<u64>,
-    /// What the chain pays the proposer of a block, in Gwei, if the beacon node reports it.
+    /// The proposer's consensus reward for the block in Gwei, if the beacon node reports it.
     pub consensus_gwei: Option<u64>,
-    /// Whether the header of the block that [`crate::chain::block_to_verify`] names is optimistic, at the beacon node that the request
-    /// has named or else at all that know the block. False if it names none, or if the block is not known.
+    /// Whether the block returned by [`crate::chain::block_to_verify`] is optimistic, either at the beacon node that the request was
+    /// addressed to, or otherwise at all that know the block. False if there is no block to verify, or if it is unknown.
     pub is_optimistic: bool,
-    /// The block with its payload and blobs, if [`crate::chain::block_to_propose`] has blinded it for the value.
+    /// The full block with its payload and blobs, if [`crate::chain::block_to_propose`] blinded it for consensus.
     pub whole_block: Option<Arc<Proposal>>,
-    /// The hash of the payload to which the block's parent has committed, if the beacon node has shown the parent in time (Gloas).
+    /// The hash of the payload that the block's parent committed to, if the beacon node returned the parent in time (Gloas).
     pub committed_by_parent: Option<eth::Hash32>,
 }
 
@@ -284,7 +286,7 @@ pub struct HeadPayload {
     pub block: Root,
     /// The payload's hash.
     pub hash: eth::Hash32,
-    /// Whether the fork choice of any local beacon node has the payload. `None` if their head events do not tell.
+    /// Whether the payload is in the fork choice of any local beacon node. `None` if their head events do not say.
     pub is_present: Option<bool>,
 }
 
@@ -301,64 +303,64 @@ pub struct JobId(pub u64);
 pub struct EpochDuties {
     /// The epoch.
     pub epoch: Epoch,
-    /// The block that fixes the attester duties; a change of it means new duties.
+    /// The root of the block that determines the attester duties. If it changes, so do the duties.
     pub attester_dependent_root: Root,
-    /// Attesting validators of the cluster; `pubkey` is the group key.
+    /// The attester duties of the cluster's validators. `pubkey` is the group key.
     pub attesters: Vec<AttesterDuty>,
-    /// The block that fixes the proposers; a change of it means other proposers.
+    /// The root of the block that determines the proposers. If it changes, so do the proposers.
     pub proposer_dependent_root: Root,
-    /// Proposing validators of the cluster.
+    /// The proposer duties of the cluster's validators.
     pub proposers: Vec<ProposerSlot>,
     /// The cluster's sync committee members, including those that have left the validator set since they were selected.
     pub sync_members: Vec<SyncMember>,
-    /// Members of the payload timeliness committee of the cluster (Gloas).
+    /// The cluster's validators that are in a payload timeliness committee (Gloas).
     pub payload_committee: Vec<PayloadMember>,
     /// The cluster's validators on the chain.
     pub validators: BTreeMap<ValidatorIndex, GroupKey>,
-    /// The kinds of duties that the beacon node has not reported this time: any of attester, proposer, sync message and payload
-    /// attestation. The engine keeps what it knew of these kinds.
+    /// The duty kinds that the beacon node did not report this time: any of attester, proposer, sync message and payload attestation. The
+    /// engine keeps its previous duties of these kinds.
     pub unknown: BTreeSet<DutyKind>,
 }
 
-/// A validator of the cluster that sits in the sync committee.
+/// One of the cluster's validators that is a sync committee member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncMember {
     /// The validator.
     pub key: GroupKey,
-    /// Its index.
+    /// The validator's index.
     pub validator: ValidatorIndex,
-    /// The subcommittees it sits in.
+    /// The sync subcommittees that the validator belongs to.
     pub subcommittees: BTreeSet<SubcommitteeIndex>,
 }
 
 /// A validator of the cluster that is a member of a slot's payload timeliness committee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadMember {
-    /// When.
+    /// The slot of the committee.
     pub slot: Slot,
     /// The validator.
     pub key: GroupKey,
-    /// Its index.
+    /// The validator's index.
     pub validator: ValidatorIndex,
 }
 
-/// A validator of the cluster that proposes.
+/// A slot in which one of the cluster's validators proposes a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProposerSlot {
-    /// When.
+    /// The slot of the proposal.
     pub slot: Slot,
     /// The validator.
     pub key: GroupKey,
-    /// Its index.
+    /// The validator's index.
     pub validator: ValidatorIndex,
 }
 
-/// What the local beacon node reports of a block.
+/// Whether the local beacon node knows a block and has verified it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockStatus {
     /// The beacon node does not know the block, or the duty may not build on the block or attest to it.
     Unknown,
-    /// The beacon node knows the block, but its execution client has not verified the payload yet. That does not justify a signature.
+    /// The beacon node knows the block, but its execution client has not verified the payload yet. This is not enough to sign.
     Optimistic,
     /// The beacon node knows the block and has verified it.
     Known {
@@ -367,20 +369,20 @@ pub enum BlockStatus {
     },
 }
 
-/// Where a block stands in the chain of the local beacon node. The default causes no value to be refused: it stands for a block at the
-/// tip of that chain, and for a position that the beacon node could not report.
+/// A block's position in the local beacon node's chain. The default never causes a value to be rejected. It represents a block at the tip
+/// of that chain, or a position that the beacon node could not report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockPosition {
-    /// For the parent of a block: how many verified blocks that chain has in later slots before the duty's, counted up to
+    /// For a proposed block's parent: how many verified blocks the chain has after it and before the duty's slot, capped at
     /// [`BlockPosition::MOST_LATER_BLOCKS`].
     pub later_blocks: u8,
-    /// For the head of an attestation: the block or its latest ancestor at or before the first slot of the duty's epoch. `None` if the
+    /// For an attestation's head: the block itself or its latest ancestor at or before the first slot of the duty's epoch. `None` if the
     /// block shares that ancestor with the beacon node's head.
     pub checkpoint: Option<Root>,
 }
 
 impl BlockPosition {
-    /// No rule distinguishes more later blocks than these.
+    /// The cap on `later_blocks`. No validation rule distinguishes higher counts.
     pub const MOST_LATER_BLOCKS: u8 = 2;
 }
 
@@ -391,9 +393,9 @@ pub struct Head {
     pub slot: Slot,
     /// The head block.
     pub root: Root,
-    /// Fixes the duties of the head's epoch.
+    /// The root of the block that determines the attester duties of the head's epoch.
     pub previous_dependent_root: Root,
-    /// Fixes the duties of the epoch after the head's.
+    /// The root of the block that determines the attester duties of the following epoch.
     pub current_dependent_root: Root,
     /// Whether the beacon node's execution client has not verified the payload yet.
     pub is_optimistic: bool,
@@ -406,7 +408,7 @@ pub enum ClientQuery {
     AttestationData {
         /// The slot to attest in.
         slot: Slot,
-        /// The committee; 0 stands for all since Electra.
+        /// The committee index. Since Electra, 0 means all committees.
         committee: CommitteeIndex,
     },
     /// A block to sign.
@@ -431,12 +433,12 @@ pub enum ClientQuery {
         slot: Slot,
         /// The subcommittee.
         subcommittee: SubcommitteeIndex,
-        /// The block its members signed.
+        /// The root of the block that the subcommittee's members signed.
         block: Root,
     },
     /// The complete selection proofs for these partial proofs. The request also submits the partial proofs.
     CommitteeSelections(Vec<BeaconCommitteeSelection>),
-    /// The same for sync subcommittees.
+    /// The complete sync subcommittee selection proofs for these partial proofs. The request also submits the partial proofs.
     SyncSelections(Vec<SyncCommitteeSelection>),
     /// Which of these validators aggregate, according to their complete selection proofs. The request also submits the partial proofs.
     Aggregators(Vec<AggregatorQuery>),
@@ -452,7 +454,7 @@ pub enum ClientQuery {
         /// The slot.
         slot: Slot,
     },
-    /// The head that sync committee members are to sign. The response waits only if the slot's block has not come when the messages are
+    /// The head for sync committee members to sign. The response is delayed only if the slot's block has not arrived when the messages are
     /// due.
     SyncHead {
         /// The current slot.
@@ -465,34 +467,34 @@ pub enum ClientQuery {
 /// What a validator client can submit.
 #[derive(Clone, Debug)]
 pub enum Submission {
-    /// Attestations signed with shares.
+    /// Attestations, each signed with a key share.
     Attestations(Vec<SingleAttestation>),
-    /// A block signed with a share.
+    /// A block signed with a key share.
     Block(Box<SignedProposal>),
-    /// Aggregates signed with shares.
+    /// Aggregates, each signed with a key share.
     Aggregates(Vec<SignedAggregateAndProof>),
-    /// Sync committee messages signed with shares.
+    /// Sync committee messages, each signed with a key share.
     SyncMessages(Vec<SyncCommitteeMessage>),
-    /// Contributions signed with shares.
+    /// Sync contributions, each signed with a key share.
     Contributions(Vec<SignedContributionAndProof>),
-    /// An exit signed with a share.
+    /// A voluntary exit signed with a key share.
     Exit(SignedVoluntaryExit),
-    /// The decided payload signed with a share.
+    /// A key share's signature of the decided payload.
     Payload(PayloadSignature),
-    /// Payload attestations signed with shares.
+    /// Payload attestations, each signed with a key share.
     PayloadAttestations(Vec<PayloadAttestationMessage>),
-    /// Proposer preferences signed with shares.
+    /// Proposer preferences, each signed with a key share.
     ProposerPreferences(Vec<SignedProposerPreferences>),
-    /// Authorizations of requests to builders, signed with shares.
+    /// Builder request authorizations, each signed with a key share.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }
 
-/// The outcome of one item of a combine job.
+/// The result of combining the partial signatures for one item of a job.
 #[derive(Clone, Debug)]
 pub struct Combination {
-    /// The group signature, verified under the group key; none when too few good partials are there.
+    /// The group signature, verified against the group key. `None` if there were too few valid partial signatures.
     pub signature: Option<SignatureBytes>,
-    /// Shares whose partial signature was wrong.
+    /// The shares whose partial signature was invalid.
     pub culprits: Vec<ShareIndex>,
 }
 
@@ -509,7 +511,7 @@ pub enum ClientResponse {
     Contribution(Box<SyncCommitteeContribution>),
     /// The complete selection proofs that are available, in the order of the request.
     CommitteeSelections(Vec<BeaconCommitteeSelection>),
-    /// The same for sync subcommittees.
+    /// The complete sync subcommittee selection proofs that are available, in the order of the request.
     SyncSelections(Vec<SyncCommitteeSelection>),
     /// For each item of the request: whether the validator aggregates.
     Aggregators(Vec<bool>),
@@ -519,7 +521,7 @@ pub enum ClientResponse {
     PayloadAttestationData(PayloadAttestationData),
     /// The head that sync committee members are to sign.
     SyncHead(Root),
-    /// By item of the submission.
+    /// The result for each item of a submission, in order.
     Received(Vec<Result<(), crate::Reason>>),
     /// The request is refused.
     Refused(crate::Reason),

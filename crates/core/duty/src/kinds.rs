@@ -1,7 +1,7 @@
-//! What differs from one kind of duty to the next: one file for each kind, or for two that belong together.
+//! The logic that is specific to each kind of duty, with one file per kind or pair of related kinds.
 //!
-//! The engine does the same for all kinds: it reaches consensus, requests a permit from the ledger, gathers signatures and publishes.
-//! For whatever is specific to a kind it calls the kind's [`Steps`], which only read the node's state and return what is to be done.
+//! The engine treats all kinds alike: it reaches consensus, requests a permit from the ledger, collects signatures and publishes. For
+//! anything kind-specific it calls the kind's [`Steps`], which only read the node's state and return what to do.
 
 mod aggregator;
 mod attester;
@@ -36,7 +36,7 @@ use crate::{
     Publication, Reason, Signed, SyncMember,
 };
 
-/// The node's state, read-only, for the steps.
+/// A read-only view of the engine's state, passed to the kind-specific `Steps`.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) config: &'a Config,
@@ -53,7 +53,7 @@ pub(crate) struct View<'a> {
 
 /// The behaviour that is specific to one kind of duty. By default, a kind has nothing to agree on, to sign or to publish.
 pub(crate) trait Steps: Sync {
-    /// The seats for which this node would do the duty.
+    /// Returns the assignments for which this node would perform the duty.
     fn assignments(&self, _view: View<'_>, _slot: Slot) -> Vec<Assignment> {
         Vec::new()
     }
@@ -63,12 +63,12 @@ pub(crate) trait Steps: Sync {
         false
     }
 
-    /// What the duty still needs from other duties, for one seat or for all.
+    /// Returns the prerequisite from another duty that is still missing, for one assignment or for the whole duty.
     fn missing(&self, _view: View<'_>, _slot: Slot, _assignment: Option<&Assignment>) -> Option<Reason> {
         None
     }
 
-    /// What to request from the beacon node; `None` while something is missing for that.
+    /// Returns what to request from the beacon node, or `None` while a prerequisite is missing.
     fn fetch(&self, _view: View<'_>, _slot: Slot) -> Option<Fetch> {
         None
     }
@@ -98,12 +98,12 @@ pub(crate) trait Steps: Sync {
         false
     }
 
-    /// The validators for which the share has signed so often that it may not sign for the duty of this slot.
+    /// Returns the validators for which this share has reached its limit of pending signatures, and so may not sign this slot's duty.
     fn used_up(&self, _view: View<'_>, _slot: Slot, _share: ShareIndex) -> BTreeSet<GroupKey> {
         BTreeSet::new()
     }
 
-    /// What to publish, and for which seats.
+    /// Turns complete signatures into publications, each with the assignments that it covers.
     fn publications(
         &self,
         _view: View<'_>,
@@ -114,20 +114,20 @@ pub(crate) trait Steps: Sync {
     }
 }
 
-/// A value that is to be judged.
+/// A proposed consensus value, with the context needed to validate it.
 pub(crate) struct Proposed<'a> {
     pub(crate) content: &'a Content,
-    /// The agreement, with what the local beacon node has reported.
+    /// The duty's consensus state, including the local beacon node's responses.
     pub(crate) agreement: &'a Agreement,
-    /// Whether the weaker rules hold, as [`Agreement::is_late`] decides.
+    /// Whether the relaxed validation rules apply, as decided by [`Agreement::is_late`].
     pub(crate) is_late: bool,
     /// Whether f + 1 peers have prepared the value, so that an honest peer has accepted it.
     pub(crate) is_vouched_for: bool,
-    /// Whether the value is attestation data with another target than this node's, and the beacon nodes' heads vouch for that target.
+    /// Whether the value is attestation data whose target differs from this node's but is supported by the beacon nodes' heads.
     pub(crate) is_target_tolerated: bool,
 }
 
-/// What the validator client has signed for one validator.
+/// A message that the validator client has signed and submitted for one validator.
 pub(crate) struct Submitted {
     pub(crate) duty: Duty,
     pub(crate) key: GroupKey,
@@ -137,12 +137,12 @@ pub(crate) struct Submitted {
     pub(crate) selection: Option<(Signed, SignatureBytes)>,
 }
 
-/// A kind without steps of its own.
+/// The default `Steps`, for duty kinds without any specific behaviour.
 struct Other;
 
 impl Steps for Other {}
 
-/// The steps of the kind.
+/// Returns the `Steps` implementation for a duty kind.
 pub(crate) fn steps(kind: DutyKind) -> &'static dyn Steps {
     match kind {
         DutyKind::Proposer => &proposer::Proposer,
@@ -184,17 +184,17 @@ impl<'a> View<'a> {
         self.spec().fork_at(self.spec().epoch_of(slot))
     }
 
-    /// The validators that attest in the slot; none while that is not known.
+    /// Returns the cluster's validators that attest in the slot, or `None` if the duties are not known yet.
     pub(crate) fn attesters(self, slot: Slot) -> Option<&'a BTreeMap<GroupKey, AttesterDuty>> {
         self.schedule.attesters(self.window, slot)
     }
 
-    /// The validator that proposes in the slot, as far as is known.
+    /// Returns the cluster's validator that proposes in the slot, if one is known.
     pub(crate) fn proposer(self, slot: Slot) -> Option<&'a ProposerSlot> {
         self.schedule.proposer(self.window, slot)
     }
 
-    /// The members of the slot's payload timeliness committee; none while that is not known.
+    /// Returns the cluster's members of the slot's payload timeliness committee, or `None` if they are not known yet.
     pub(crate) fn payload_committee(self, slot: Slot) -> Option<&'a BTreeMap<GroupKey, ValidatorIndex>> {
         self.schedule.payload_committee(self.window, slot)
     }
@@ -209,7 +209,7 @@ impl<'a> View<'a> {
         self.schedule.knows(self.window, Duty::new(slot, kind))
     }
 
-    /// The cluster's validator of that index.
+    /// Returns the group key of the cluster's validator with this index.
     pub(crate) fn key_of(self, validator: eth::ValidatorIndex) -> Result<GroupKey, Reason> {
         if !self.schedule.knows_validators() {
             return Err(Reason::DutiesUnknown);
@@ -217,7 +217,7 @@ impl<'a> View<'a> {
         self.schedule.key_of(validator).ok_or(Reason::NotOurDuty)
     }
 
-    /// The complete signatures of a duty that is published, with their messages.
+    /// Returns a duty's complete signatures with their messages, as needed for publication.
     pub(crate) fn complete(
         self,
         slot: Slot,
@@ -237,7 +237,7 @@ impl<'a> View<'a> {
         state.into_iter().flat_map(|state| state.signatures.signatures())
     }
 
-    /// Whether this node has the complete signature of the seat or, if no seat is given, of any seat.
+    /// Whether this node has the complete signature for `assignment`, or for any assignment if it is `None`.
     fn is_complete(self, slot: Slot, kind: DutyKind, assignment: Option<&Assignment>) -> bool {
         match assignment {
             Some(assignment) => self.duties.signature(Duty::new(slot, kind), assignment).is_some(),
@@ -254,7 +254,7 @@ impl<'a> View<'a> {
     }
 }
 
-/// The duty that makes the selection proofs for an aggregation duty.
+/// Returns the duty that produces the selection proofs for an aggregation duty.
 pub(crate) fn proving(aggregating: Duty) -> Duty {
     let kind = match aggregating.kind {
         DutyKind::Aggregator => DutyKind::PrepareAggregator,
@@ -277,7 +277,7 @@ pub(crate) fn is_subcommittee(subcommittee: SubcommitteeIndex) -> bool {
     subcommittee.0 < eth::SYNC_SUBCOMMITTEES
 }
 
-/// One publication of all signatures, if there are any.
+/// Bundles all complete signatures into a single publication. Returns none if there are no signatures.
 fn together<T>(
     complete: Vec<(Assignment, Complete)>,
     signed: impl Fn(&Assignment, Complete) -> Option<T>,

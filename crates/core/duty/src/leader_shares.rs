@@ -1,32 +1,33 @@
-//! Who has led the cluster's latest blocks, compared with whose turn it was.
+//! Detects a node that leads more of the cluster's recent block proposals than the leader rotation gives it.
 //!
-//! The leader of a block can lose it, and through a builder keep its fees. The order of leaders limits that to one block in n only as long
-//! as nobody leads in place of others.
+//! A block's leader can lose the block, or keep its fees through a builder. Leader rotation limits that to one block in n, but only if no
+//! node leads in place of others.
 
 use qbft::PeerIndex;
 
-/// A single block beyond a node's turns is what any slow leader causes now and then.
+/// The minimum number of blocks beyond its turns for a node's share to count as skewed. Any slow leader occasionally gives another node one
+/// extra block.
 const LEAST_EXCESS: usize = 2;
 
-/// How many of the latest blocks a node has led.
+/// How many of the cluster's recent blocks a node has led, compared with how often it was its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderShare {
     /// The node.
     pub leader: PeerIndex,
-    /// The blocks that it has led.
+    /// The number of blocks that the node led.
     pub led: usize,
-    /// The blocks in which it was the first leader that was present.
+    /// The number of blocks for which it was the first available leader in the rotation.
     pub turns: usize,
-    /// All blocks that are compared.
+    /// The total number of blocks compared.
     pub blocks: usize,
 }
 
-/// Who has led a decided block.
+/// Which node led a decided block, and whose turn it was.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lead {
-    /// The first node in the order of leaders that was present.
+    /// The first available node in the leader rotation.
     pub turn: PeerIndex,
-    /// The node that has proposed the block first.
+    /// The node that first proposed the block.
     pub leader: PeerIndex,
 }
 
@@ -34,8 +35,8 @@ impl LeaderShare {
     /// How many of the latest blocks are compared.
     pub const BLOCKS: usize = 32;
 
-    /// Takes the cluster's blocks, the latest first. Returns the share of that block's leader if it was another node's turn, and the
-    /// leader has had half as many blocks again as turns.
+    /// Returns the share of the latest block's leader, if it led out of turn and has led at least 50% more blocks than it had turns.
+    /// `leads` lists the cluster's blocks, newest first.
     pub fn if_skewed(leads: &[Lead]) -> Option<LeaderShare> {
         let leads = &leads[..leads.len().min(LeaderShare::BLOCKS)];
         let Lead { turn, leader } = *leads.first()?;

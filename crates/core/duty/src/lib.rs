@@ -1,14 +1,14 @@
-//! All duties of a node as one deterministic engine: what happened goes in, what to do about it comes out.
+//! Runs all of a node's duties in one deterministic engine: events go in, and actions come out.
 //!
 //! ```text
-//!   beacon node: duties, heads ──► schedule ─── begins each duty, once, in rising slot order
+//!   beacon node: duties, heads ──► schedule ─── starts each duty, once, in slot order
 //!                                     │
 //!   beacon node: a value ─────────────▼
-//!   peers: consensus ◄──────────► agreement ─── one qbft instance per slot and kind; values are judged first (judge)
+//!   peers: consensus ◄──────────► agreement ─── one qbft instance per slot and kind; values are validated first (validation)
 //!                                     │ decided
 //!   ledger: check, permit ◄──────► permit ───── recorded on disk before anything else
 //!                                     │ permitted
-//!   validator client: requests ◄──► requests ── answered with the decision, or with a reason at the deadline
+//!   validator client: requests ◄──► requests ── get the decision, or a reason at the deadline
 //!   validator client: signs ──────────┐
 //!   peers: partial signatures ◄──────► partials ── a threshold of shares over one root
 //!                                     │ combined and verified by a worker
@@ -16,29 +16,32 @@
 //!   peers: highest signed ◄─────────► rollback ─── what each has seen the others sign; no permit before peers have replied
 //! ```
 //!
-//! Never here: a clock, a socket, a disk, a key, a signature check, a hash of a value, randomness, or anything that
-//! waits. What takes time leaves as an [`Output`] and comes back as an [`Input`].
+//! Never here: clocks, sockets, disks, keys, signature verification, hashing of values, randomness, or anything that blocks. Slow work
+//! leaves as an [`Output`], and its result comes back as an [`Input`].
 //!
-//! What must hold, whatever comes in: a partial signature over an attestation or a block leaves only if the ledger's
-//! permit for that very signing root came first; a value is prepared only after this node's own judgement; no peer's partial
-//! signature displaces another's; all that is held is bounded by duties alive × peers × validators ([`Holdings`]).
+//! These invariants hold for any input:
 //!
-//! Words: a *duty* is what all validators of the cluster have to do in a slot, of one kind; a *value* is what they agree to
-//! sign; a *partial* is one share's signature; a *seat* is a validator and, in the sync committee, its subcommittee; a
-//! *reason* is why something was not done, from a closed list.
+//! - A partial signature of an attestation or a block is sent only after the ledger has permitted that exact signing root.
+//! - A value is prepared only after this node has validated it.
+//! - No peer's partial signature displaces another's.
+//! - Memory is bounded by live duties × peers × validators ([`Holdings`]).
 //!
-//! Where to look: all that is known of one duty is its `DutyState` (`state.rs`), which begins and ends in `duties.rs`. What
-//! differs from kind to kind is in `kinds/`, one file for each (a new kind: docs/develop/adding-a-duty.md). `engine.rs`
-//! routes each input to its handler in `engine/`. The documentation of [`Engine`] has the contract with its caller.
+//! Terms: a *duty* is one kind of work that the cluster's validators have in a slot; a *value* is what the nodes agree to sign; a *partial*
+//! is one key share's signature; an *assignment* is a validator and, in the sync committee, its subcommittee; a *reason* says why something
+//! was not done, and comes from a closed list.
 //!
-//! Whether this node may sign is decided in `engine/gate.rs` alone. Every timer has a name in `timers.rs` or `engine/timers.rs`.
+//! Where to look: a duty's state is its `DutyState` (`state.rs`), which `duties.rs` creates and drops. Kind-specific logic is in `kinds/`,
+//! one file per kind (to add one, see docs/develop/adding-a-duty.md). `engine.rs` routes each input to its handler in `engine/`. The
+//! documentation of [`Engine`] describes the contract with its caller.
+//!
+//! Only `engine/gate.rs` decides whether this node may sign. Every timer is listed in `timers.rs` or `engine/timers.rs`.
 //!
 //! `agreement.rs` holds one duty's consensus instance, with the cluster's rules in `agreement/rules.rs` and the proposed values in
-//! `agreement/values.rs`. `judge.rs` decides which values are accepted, `chain.rs` which responses of a beacon node count, and
-//! `beacon_nodes.rs` what several of them confirm.
-//! The fast protocol's messages are in `peer_message.rs`, what they say of the peers in `presence.rs`, and its rules for rounds in
-//! `engine/hasten.rs`. `rollback.rs` decides whether the ledger may be trusted, `clocks.rs` whether the time may be trusted, and
-//! `doppelganger.rs` whether another client still attests with the validators' keys.
+//! `agreement/values.rs`. `validation.rs` decides which values are accepted, `chain.rs` which beacon node responses are used, and
+//! `beacon_nodes.rs` what several beacon nodes confirm together. The fast protocol's messages are in `peer_message.rs`, the peer state
+//! derived from them in `presence.rs`, and its rules for rounds in `engine/hasten.rs`. `rollback.rs` decides whether the ledger may be
+//! trusted, `clocks.rs` whether the time may be trusted, and `doppelganger.rs` whether another client is still attesting with the
+//! validators' keys.
 
 #![forbid(unsafe_code)]
 

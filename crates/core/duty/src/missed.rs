@@ -1,4 +1,4 @@
-//! Why a duty was not done.
+//! Works out why a duty was missed, from how far it got and what delayed it.
 
 use slashing::Rejection;
 
@@ -7,7 +7,7 @@ use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
 use crate::{Assignment, Content, Duty, DutyKind, Reason};
 
-/// How far the signatures of one validator came.
+/// How far one validator's duty progressed. Used to explain a miss.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Progress {
     /// The local validator client signed.
@@ -18,14 +18,14 @@ pub(crate) struct Progress {
     pub(crate) randao_incomplete: bool,
     /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
-    /// The beacon node that named the validators on duty lacked blocks, so its peers and its chain have other ones. Only a report
-    /// says so: for a client, unknown duties are a server error, and a missing aggregate must not look like a failing node.
+    /// The beacon node that reported the duties was missing blocks, so its duties may differ from the peers' and the chain's. Used only in
+    /// duty reports: a validator client sees unknown duties as a server error, and a missing aggregate must not look like a failing node.
     pub(crate) duties_from_lagging_node: bool,
     /// How many different roots the shares have signed.
     pub(crate) roots: usize,
     /// How many shares have signed anything.
     pub(crate) shares: usize,
-    /// How many partial signatures make a group signature.
+    /// The number of partial signatures needed for a group signature.
     pub(crate) threshold: usize,
     /// What this duty still needs from other duties: selections, the decided attestation or a sync committee message.
     pub(crate) prerequisite: Option<Reason>,
@@ -44,13 +44,14 @@ pub(crate) struct Delays {
     pub(crate) permit_late: bool,
     /// The duty is a sync committee duty, and the head of its slot was not verified.
     pub(crate) head_optimistic: bool,
-    /// None of this node's beacon nodes is healthy, or they lack the block of this proposal, which those of its peers have.
+    /// None of this node's beacon nodes is healthy, or they are missing this proposal's block although the peers' beacon nodes have it.
     pub(crate) beacon_nodes_ail: bool,
-    /// This node's beacon nodes may have named the validator for the wrong slot: they ailed, or name another one now.
+    /// This node's beacon nodes may have assigned the validator to the wrong slot: they were unhealthy, or now report a different
+    /// validator.
     pub(crate) duties_in_doubt: bool,
-    /// Peers whose partial signature came only after the deadline.
+    /// The number of peers whose partial signature arrived only after the deadline.
     pub(crate) late_shares: usize,
-    /// Why this node has turned away the validator client: from this duty, or from the attestation that it would aggregate.
+    /// Why this node rejected the validator client's request, either for this duty or for the attestation that it would aggregate.
     pub(crate) turned_away: Option<MissCause<'static>>,
 }
 
@@ -59,7 +60,7 @@ pub(crate) struct Delays {
 pub(crate) struct MissCause<'a> {
     /// The step at which the duty stopped, as a reason.
     pub(crate) reason: Reason,
-    /// The ledger's refusal, if the duty stopped at the ledger.
+    /// The ledger's rejection, if the duty stopped at the ledger.
     pub(crate) rejection: Option<&'a Rejection>,
 }
 
@@ -69,7 +70,7 @@ impl From<Reason> for MissCause<'_> {
     }
 }
 
-/// Why the duty was not done, for one seat if a seat is given.
+/// Returns why the duty was missed, specifically for `assignment` if one is given.
 pub(crate) fn miss_cause<'a>(
     duty: Duty,
     assignment: Option<&Assignment>,
@@ -116,7 +117,8 @@ pub(crate) fn miss_cause<'a>(
     }
 }
 
-/// Whether a node would see this if only its own beacon node had given the duty to the validator: nobody else takes part.
+/// Whether `reason` is what a node would see if only its own beacon node had assigned the duty to the validator, so that no peer takes
+/// part.
 fn follows_from_wrong_duties(duty: Duty, reason: Reason) -> bool {
     match reason {
         Reason::OmitsValidators

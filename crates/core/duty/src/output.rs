@@ -1,4 +1,4 @@
-//! The outputs of the engine: every action that its caller has to carry out.
+//! The engine's outputs: every action that its caller must execute.
 
 use std::collections::BTreeMap;
 
@@ -19,37 +19,37 @@ use crate::{
     PeerMemory, PeerMessage, RequestId, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
-/// What comes out of [`crate::Engine::step`].
+/// An action for the caller to execute, produced by [`crate::Engine::step`].
 #[derive(Debug)]
 pub enum Output {
-    /// Request the duties of the epoch from the beacon node; respond with `Resolved` or `ResolveFailed`. If some kinds of
-    /// duties take longer, respond again with all that is known then. A request that still runs need not be repeated.
+    /// Request the epoch's duties from the beacon node; respond with `Resolved` or `ResolveFailed`. If some duty kinds take longer, respond
+    /// again with everything known by then. A request that is still in flight need not be repeated.
     Resolve(Epoch),
     /// Request a value to propose from the beacon node; respond with `Fetched` or `FetchFailed`.
     Fetch {
-        /// For this duty.
+        /// The duty that needs the value.
         duty: Duty,
         /// The parameters of the request.
         what: Fetch,
-        /// The latest head that was announced, by `source` if that is set, for the functions of [`crate::chain`].
+        /// The latest announced head, from `source` if that is set. Pass it to the functions in [`crate::chain`].
         head: Option<Head>,
-        /// The only beacon node to ask. Its attestation data is waited for as long as [`crate::chain::CHECKPOINTS_TIMEOUT_MS`]. With `None`
-        /// the beacon nodes are asked by their ranks.
+        /// The only beacon node to query, with a timeout of [`crate::chain::CHECKPOINTS_TIMEOUT_MS`] for attestation data. If `None`, query
+        /// the beacon nodes in rank order.
         source: Option<BeaconNodeId>,
     },
-    /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `CheckpointsPolled`. With several beacon
-    /// nodes the response is waited for as long as [`crate::chain::CHECKPOINTS_TIMEOUT_MS`].
+    /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `CheckpointsPolled`. With several
+    /// beacon nodes, the timeout is [`crate::chain::CHECKPOINTS_TIMEOUT_MS`].
     PollCheckpoints {
         /// The beacon node.
         source: BeaconNodeId,
         /// The slot.
         slot: Slot,
     },
-    /// Ask the beacon nodes in this order from now on. There is no such output with a single beacon node.
+    /// Query the beacon nodes in this order from now on. Never emitted if there is only one beacon node.
     RankBeaconNodes(Ranking),
-    /// This announcement is the node's head from now on. Validator clients get it, and no head that is not followed.
+    /// The node now follows this head. Forward it to validator clients, which must not get heads that the node does not follow.
     FollowHead {
-        /// The beacon node that has announced it.
+        /// The beacon node that announced the head.
         source: BeaconNodeId,
         /// The head.
         head: Head,
@@ -62,33 +62,33 @@ pub enum Output {
     Subscribe(Vec<AttesterDuty>),
     /// Run a [`crate::chain::BlockCheck`] against the beacon nodes; respond with `BlockChecked`.
     CheckBlock {
-        /// For this duty.
+        /// The duty whose proposed value refers to the block.
         duty: Duty,
-        /// The block.
+        /// The root of the block to check.
         block: Root,
     },
     /// Submit signed objects to the beacon node, until it accepts them or the duty expires; respond with `Published`.
     Publish {
         /// The duty.
         duty: Duty,
-        /// The seats it is for, in the order of what is published.
+        /// The assignments that the publication covers, in the same order as its items.
         assignments: Vec<Assignment>,
         /// What to publish.
         what: Publication,
     },
 
-    /// Sign a consensus message and send it. A message to all peers must also return to the engine as `Consensus` at once.
+    /// Sign a consensus message and send it. A broadcast must also be fed back to the engine immediately as `Consensus`.
     Send {
         /// The receivers.
         to: To,
-        /// The instance.
+        /// The duty that identifies the consensus instance.
         duty: Duty,
         /// The message, not yet signed.
         draft: Draft,
-        /// The values that it names, as far as this node has them. An old peer gets the message only if all of them are here and can be
-        /// written in Charon's encoding.
+        /// The values that the message refers to, as far as this node has them. A peer that only speaks Charon's protocol gets the message
+        /// only if all of them are present and can be written in Charon's encoding.
         values: Vec<Value>,
-        /// Whether a peer of the fast protocol gets the draft's own value with the message. It gets no other values.
+        /// Whether to attach the draft's own value for peers on the fast protocol. They never get the other values.
         sends_value: bool,
     },
     /// Send a message to those of the receivers that speak the fast protocol.
@@ -108,9 +108,9 @@ pub enum Output {
 
     /// Exchange priorities with all peers (docs/protocol/wire.md 4.8); respond with `Priorities`.
     ExchangePriorities {
-        /// The slot that names the exchange.
+        /// The slot that identifies the exchange.
         slot: Slot,
-        /// How long to wait for peers that do not answer, in nanoseconds.
+        /// How long to wait for peers to respond, in nanoseconds.
         timeout_ns: i64,
     },
     /// Measure the clocks of all connected peers now; respond with a `PeerClock` for each.
@@ -120,7 +120,7 @@ pub enum Output {
         /// How far wall time is ahead, in nanoseconds.
         ahead_ns: i64,
     },
-    /// Shut the node down cleanly, so that it is started again with a clock that is set to wall time.
+    /// Shut the node down cleanly, so that it restarts with its clock set to wall time.
     Restart,
 
     /// Request the highest signatures that a peer has seen from this node; respond with `WatermarkReply` or `WatermarksUnsupported`, or
@@ -131,9 +131,9 @@ pub enum Output {
         /// The query.
         query: WatermarkQuery,
     },
-    /// Reply to a peer's query.
+    /// Reply to a peer's watermark query.
     WatermarkReply {
-        /// The query.
+        /// The ID of the query being replied to.
         query: WatermarkQueryId,
         /// The reply.
         reply: WatermarkReply,
@@ -143,18 +143,18 @@ pub enum Output {
     /// Store the peers' watermarks for the next start. The write may be late or get lost: this node may then fail to warn a peer whose
     /// ledger was rolled back.
     StoreWatermarks(PeerMemory),
-    /// Store a peer's partial selection proofs, and give them to the next engine as `Partials`. Peers send them only once, up to two
-    /// epochs ahead.
+    /// Persist a peer's partial selection proofs, and pass them to the engine as `Partials` after a restart. Peers send them only once, up
+    /// to two epochs ahead.
     StoreSelections {
         /// The peer.
         from: PeerIndex,
-        /// Its proofs for the cluster's validators.
+        /// The peer's proofs for the cluster's validators.
         set: PartialSet,
     },
-    /// Store the brake's slashed validators, and try again until that succeeds. The brake holds meanwhile, and after a crash the peers'
-    /// reports engage it again.
+    /// Persist the brake's slashed validators, retrying until that succeeds. The brake stays engaged meanwhile, and after a crash the
+    /// peers' reports engage it again.
     StoreBrake(BrakeRecord),
-    /// Delete a marker file, if it exists. If that fails, the next start is more careful than it need be.
+    /// Delete a marker file, if it exists. If that fails, the next start merely repeats an unnecessary precaution.
     DeleteMarker(Marker),
 
     /// Send validator clients a head event for this block, which peers have and the local beacon node has not announced.
@@ -169,30 +169,30 @@ pub enum Output {
 
     /// Check a request against the ledger without recording it; respond with `Consulted`.
     Consult {
-        /// For this duty.
+        /// The duty that the value was proposed for.
         duty: Duty,
-        /// The value being judged.
+        /// The hash of the value being validated.
         value: Hash,
         /// What would be signed.
         request: Request,
     },
     /// Request a permit from the ledger; respond with `Permitted`.
     Permit {
-        /// For this duty.
+        /// The decided duty.
         duty: Duty,
         /// What will be signed.
         request: Request,
     },
     /// Verify signatures; respond with `Verified`.
     Verify {
-        /// Names the job.
+        /// Identifies the job in the response.
         job: JobId,
         /// The signatures.
         items: Vec<Verify>,
     },
     /// Combine partial signatures and verify the results; respond with `Combined`.
     Combine {
-        /// Names the job.
+        /// Identifies the job in the response.
         job: JobId,
         /// What to combine.
         items: Vec<Combine>,
@@ -202,12 +202,13 @@ pub enum Output {
     Event(EngineEvent),
 }
 
-/// A file in the data directory that makes every start take a precaution, until the engine finds the precaution unnecessary.
+/// A marker file in the data directory. While it exists, the node takes a precaution at every start, until the engine finds that
+/// unnecessary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marker {
     /// The doppelganger check has not ended.
     Doppelganger,
-    /// The ledger began after a Charon node, and may lack that node's last signatures until it is trusted.
+    /// The ledger was created when this node replaced a Charon node. Until it is trusted, it may be missing that node's last signatures.
     AfterCharon,
 }
 
@@ -229,14 +230,14 @@ pub enum Fetch {
     Block {
         /// The proposing validator.
         key: GroupKey,
-        /// Its complete RANDAO reveal.
+        /// The proposer's complete RANDAO reveal.
         randao_reveal: SignatureBytes,
-        /// Whether a builder's block will do.
+        /// Whether a builder block is acceptable.
         from_builders: bool,
         /// Whether the cluster agrees on the block without its payload; see [`crate::chain::block_to_propose`].
         blind: bool,
     },
-    /// Aggregates of the attestations for what the cluster decided.
+    /// Aggregates for the attestation data that the cluster decided on.
     Aggregates {
         /// Root of the decided attestation data.
         data_root: Root,
@@ -252,15 +253,15 @@ pub enum Fetch {
 /// A contribution to fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WantedContribution {
-    /// For this aggregator.
+    /// The aggregator.
     pub key: GroupKey,
-    /// Of this subcommittee.
+    /// The sync subcommittee to aggregate.
     pub subcommittee: SubcommitteeIndex,
-    /// For this block.
+    /// The block root that the aggregated messages sign.
     pub block: Root,
 }
 
-/// What is published.
+/// Fully signed objects to submit to the beacon node.
 #[derive(Clone, Debug)]
 pub enum Publication {
     /// Attestations with group signatures.
@@ -281,7 +282,7 @@ pub enum Publication {
     PayloadAttestations(Vec<PayloadAttestationMessage>),
     /// Proposer preferences with group signatures.
     ProposerPreferences(Vec<SignedProposerPreferences>),
-    /// Authorizations of requests to builders, with group signatures.
+    /// Builder request authorizations with group signatures.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
 }
 

@@ -1,4 +1,4 @@
-//! Partial signatures on their way to a threshold.
+//! Partial signature types, as exchanged between nodes before they are combined.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,11 @@ use crate::Duty;
 pub struct PartialSet {
     /// The duty they are for.
     pub duty: Duty,
-    /// By validator.
+    /// The partial signatures, keyed by validator.
     pub partials: BTreeMap<GroupKey, Partial>,
 }
 
-/// A share's signature over something. Not verified.
+/// A key share's signature of a message. It has not necessarily been verified.
 #[derive(Clone, Debug)]
 pub struct Partial {
     /// The share that signed.
@@ -29,7 +29,7 @@ pub struct Partial {
     pub signature: SignatureBytes,
 }
 
-/// Signing roots, without hashing the same attestation data once for each validator of a slot.
+/// Computes signing roots, caching the latest attestation root so that the same data is not hashed once per validator.
 #[derive(Debug)]
 pub(crate) struct SigningRoots<'a> {
     spec: &'a Spec,

@@ -9,20 +9,20 @@ use eth::{Root, SignatureBytes, SubcommitteeIndex};
 
 use crate::{Assignment, Combination, Combine, Duty, DutyKind, Partial, PartialSet, Signed};
 
-/// The partial signatures of one duty.
+/// Collects the partial signatures of one duty.
 ///
-/// A share has one signature per seat: an honest node signs one message per duty, so a second signature is a fault and cannot displace
-/// the first. Hence memory is bounded by seats × shares, and by the shares alone if a single validator has the duty.
+/// A share has one signature per assignment: an honest node signs one message per duty, so a second signature is a fault and cannot
+/// displace the first. Memory is therefore bounded by assignments × shares, or by shares alone if a single validator has the duty.
 #[derive(Debug, Default)]
 pub(crate) struct PartialSignatures {
     assignments: BTreeMap<Assignment, Gathered>,
-    /// For how many seats a share can sign. If only one validator has the duty, this keeps a peer from filling the memory with
+    /// How many assignments one share may sign for. If only one validator has the duty, this keeps a peer from exhausting memory with
     /// signatures for other validators.
     max_assignments: usize,
     /// Whether a share's signature may be replaced. This is true only for proposer preferences, because a reorganisation changes the
     /// block on which they depend.
     may_change: bool,
-    /// The seats that have left `assignments`, where they took five times the memory, in their order. `None` until the duty is over.
+    /// The completed assignments in compact form, sorted. They took five times the memory in `assignments`. `None` until the duty is over.
     settled: Option<Box<[Settled]>>,
 }
 
@@ -30,10 +30,10 @@ pub(crate) struct PartialSignatures {
 /// slot, and a reorganisation of the chain may then make another validator the proposer.
 const PROPOSERS: usize = 4;
 
-/// The signatures of one seat. A node has some seven of these for each validator, so they are laid out to be small.
+/// The signatures collected for one assignment. A node holds about seven of these per validator, so the layout is kept small.
 #[derive(Debug, Default)]
 struct Gathered {
-    /// In the order of their shares, without room for more.
+    /// The partial signatures, sorted by share index, with no spare capacity.
     partials: Vec<Stored>,
     /// Shares whose signature turned out to be wrong.
     culprits: Box<[ShareIndex]>,
@@ -43,25 +43,26 @@ struct Gathered {
     /// same signatures would fail again.
     fruitless: usize,
     complete: Option<Box<Complete>>,
-    /// Whether the beacon node took the complete signature.
+    /// Whether the beacon node accepted the complete signature.
     is_published: bool,
 }
 
 #[derive(Debug)]
 struct Stored {
     share: ShareIndex,
-    /// The signing root and the message, shared by the shares that have signed the same. None if they are the complete signature's.
+    /// The signing root and the message, shared between shares that signed the same message. `None` if they equal those of the complete
+    /// signature.
     message: Option<Arc<(Root, Signed)>>,
     signature: SignatureBytes,
 }
 
-/// What remains of a seat with a complete signature when its duty is over.
+/// The compact record that remains of an assignment with a complete signature once its duty is over.
 #[derive(Debug)]
 struct Settled {
     assignment: Assignment,
     signature: SignatureBytes,
-    /// Of a published attestation: the root that each share has signed, in the order of the shares. Late shares still count as
-    /// participation. `None` for a selection proof.
+    /// For a published attestation, the root that each share signed, sorted by share index. Late shares still count as participation.
+    /// `None` for a selection proof.
     signers: Option<Box<[(ShareIndex, Root)]>>,
 }
 
@@ -83,7 +84,7 @@ impl Settled {
     }
 }
 
-/// A complete signature and what it is over.
+/// A complete group signature, with the message that it signs.
 #[derive(Clone, Debug)]
 pub(crate) struct Complete {
     /// The signing root.
@@ -99,20 +100,20 @@ pub(crate) enum Added {
     New,
     /// The signature was already stored.
     Known,
-    /// The share has signed something else, or signed wrongly, before.
+    /// The share has already signed a different message, or produced an invalid signature.
     Conflicting,
-    /// The share has already signed for as many other seats as can have the duty.
+    /// The share has already signed for the maximum number of other assignments that this duty can have.
     OtherValidator,
 }
 
-/// What is known of a share's signature.
+/// How a share's signature compares with the one already stored for that share, if any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SignatureStatus {
-    /// No stored signature of the share rules this one out.
+    /// The signature does not conflict with any stored one.
     New,
     /// The same signature is stored.
     Known,
-    /// A signature of the share over another root is stored.
+    /// The share has already signed a different root.
     Otherwise,
 }
 
@@ -167,7 +168,8 @@ impl PartialSignatures {
         others.count() >= self.max_assignments
     }
 
-    /// Starts combining for each seat where a threshold of shares has signed one root that is neither combined nor being combined.
+    /// Returns the assignments that are ready to combine, and marks them as in progress. An assignment is ready if a threshold of shares
+    /// has signed one root that is neither combined nor being combined.
     pub(crate) fn ready(&mut self, threshold: usize) -> Vec<(Assignment, Combine)> {
         let mut ready = Vec::new();
         for (assignment, gathered) in &mut self.assignments {
@@ -187,15 +189,16 @@ impl PartialSignatures {
         ready
     }
 
-    /// Keeps only the signature of each seat that has a complete one, and takes no more partial signatures for it. For selection proofs
-    /// that have been reported, and are not sent again.
+    /// Compacts each completed assignment to just its group signature, and accepts no more partial signatures for it. Used for selection
+    /// proofs that have been reported and will not be resent.
     pub(crate) fn keep_only_complete(&mut self) {
         self.settle(|assignment, gathered| {
             Some(Settled { assignment, signature: gathered.complete.as_ref()?.signature, signers: None })
         });
     }
 
-    /// Keeps of each published seat only its signature, and who has signed which root. For attestations that are not sent again.
+    /// Compacts each published assignment to its group signature and the root that each share signed. Used for attestations that will not
+    /// be resent.
     pub(crate) fn keep_only_signers(&mut self) {
         self.settle(|assignment, gathered| {
             if !gathered.is_published || !gathered.culprits.is_empty() {
@@ -207,7 +210,7 @@ impl PartialSignatures {
         });
     }
 
-    /// Replaces seats by what remains of them. Only the first call has an effect.
+    /// Replaces each assignment for which `remains` returns a compact record with that record. Only the first call has an effect.
     fn settle(&mut self, remains: impl Fn(Assignment, &Gathered) -> Option<Settled>) {
         if self.settled.is_none() {
             let mut settled = Vec::with_capacity(self.assignments.len());
@@ -226,7 +229,7 @@ impl PartialSignatures {
         self.settled.as_ref()?.get(self.place_of(assignment)?)
     }
 
-    /// The beacon node took the complete signature of that seat.
+    /// Records that the beacon node accepted the assignment's complete signature.
     pub(crate) fn publish(&mut self, assignment: &Assignment) {
         if let Some(gathered) = self.assignments.get_mut(assignment) {
             gathered.is_published = true;
@@ -260,7 +263,7 @@ impl PartialSignatures {
         Some(complete)
     }
 
-    /// Stores a verified complete signature. Returns false, and changes nothing, if the seat already has one.
+    /// Stores a verified complete signature. Returns false, and changes nothing, if the assignment already has one.
     pub(crate) fn learn(&mut self, assignment: Assignment, complete: &Complete) -> bool {
         let is_new = self.signature(&assignment).is_none();
         if is_new {
@@ -269,7 +272,7 @@ impl PartialSignatures {
         is_new
     }
 
-    /// The complete signature of the seat.
+    /// Returns the assignment's complete signature, if any.
     pub(crate) fn signature(&self, assignment: &Assignment) -> Option<SignatureBytes> {
         match self.settled(assignment) {
             Some(settled) => Some(settled.signature),
@@ -283,25 +286,25 @@ impl PartialSignatures {
         settled.chain(self.all_complete().map(|(assignment, complete)| (assignment, &complete.signature)))
     }
 
-    /// The complete signatures with their messages, for their publication. Settled seats are not among them.
+    /// Returns the complete signatures with their messages, for publication. Compacted (`Settled`) assignments are not included.
     pub(crate) fn all_complete(&self) -> impl Iterator<Item = (&Assignment, &Complete)> {
         self.assignments
             .iter()
             .filter_map(|(assignment, gathered)| Some((assignment, gathered.complete.as_deref()?)))
     }
 
-    /// How many different roots the shares have signed for the seat.
+    /// Returns how many different roots the shares have signed for the assignment.
     pub(crate) fn roots(&self, assignment: &Assignment) -> usize {
         let messages = self.assignments.get(assignment).into_iter().flat_map(Gathered::messages);
         messages.map(|(root, _)| root).collect::<BTreeSet<Root>>().len()
     }
 
-    /// The largest number of different roots that the shares have signed for any one seat.
+    /// Returns the largest number of different roots that the shares have signed for any one assignment.
     pub(crate) fn most_roots(&self) -> usize {
         self.assignments.keys().map(|assignment| self.roots(assignment)).max().unwrap_or_default()
     }
 
-    /// The shares that have signed for the seat.
+    /// Returns the shares that have signed for the assignment.
     pub(crate) fn shares(&self, assignment: &Assignment) -> Vec<ShareIndex> {
         let signers =
             self.settled(assignment).and_then(|settled| settled.signers.as_ref()).into_iter().flatten();
@@ -334,12 +337,12 @@ impl PartialSignatures {
         }
     }
 
-    /// Whether nothing was ever stored here.
+    /// Whether no partial or complete signature has been stored.
     pub(crate) fn is_empty(&self) -> bool {
         self.assignments.is_empty() && self.signatures().next().is_none()
     }
 
-    /// How many partial signatures are here.
+    /// Returns the number of stored partial signatures.
     pub(crate) fn len(&self) -> usize {
         self.assignments.values().map(|gathered| gathered.partials.len()).sum()
     }
@@ -356,7 +359,7 @@ impl PartialSignatures {
         own.collect()
     }
 
-    /// For each seat, a message that at least `shares` shares have signed, if there is one.
+    /// For each assignment, returns a message that at least `shares` shares have signed, if there is one.
     pub(crate) fn signed_alike(&self, shares: usize) -> Vec<(GroupKey, Signed)> {
         let alike = |(assignment, gathered): (&Assignment, &Gathered)| {
             let (root, _) = gathered.root_with(shares)?;
@@ -390,7 +393,7 @@ impl Gathered {
         Some((self.message(stored).0, stored.signature))
     }
 
-    /// Stores a signature in place of any other of its share.
+    /// Stores a partial signature, replacing any earlier one from the same share.
     fn store(&mut self, root: Root, Partial { share, signed, signature }: Partial) {
         let alike = self.partials.iter().find(|stored| are_alike(self.message(stored), (root, &signed)));
         let message = alike.map_or_else(|| Some(Arc::new((root, signed))), |stored| stored.message.clone());
@@ -412,8 +415,8 @@ impl Gathered {
         }
     }
 
-    /// The signed message with that root. Fields that the signature does not cover may differ from share to share. Those of the first
-    /// share are taken, and the publishing node prefers the values that it knows itself. A block is preferred to its bare root.
+    /// Returns the signed message with this signing root. Fields that the signature does not cover may differ between shares. The first
+    /// share's are used, and the publishing node prefers the values that it knows itself. A full block is preferred to its bare root.
     fn over(&self, root: Root) -> Option<Signed> {
         let signed = self.messages().filter(|message| message.0 == root).map(|(_, signed)| signed);
         signed.min_by_key(|signed| matches!(signed, Signed::BlockRoot { .. })).cloned()
@@ -429,8 +432,8 @@ impl Gathered {
     }
 }
 
-/// Whether two messages with their signing roots are the same, also in the fields that a signature does not cover. Only the kinds that all
-/// validators have are compared: the others are too few to matter.
+/// Whether two messages and their signing roots are identical, including the fields that a signature does not cover. Only the kinds that
+/// every validator signs are compared, since the others are too rare to be worth deduplicating.
 fn are_alike((root, signed): (Root, &Signed), (other_root, other): (Root, &Signed)) -> bool {
     use Signed::{Attestation, CommitteeSelection, SyncMessage, SyncSelection};
     root == other_root
@@ -451,7 +454,7 @@ fn are_alike((root, signed): (Root, &Signed), (other_root, other): (Root, &Signe
 }
 
 impl PartialSet {
-    /// A set of one.
+    /// Creates a set with a single partial signature.
     pub fn single(duty: Duty, key: GroupKey, partial: Partial) -> PartialSet {
         PartialSet { duty, partials: BTreeMap::from([(key, partial)]) }
     }

@@ -15,35 +15,36 @@ use crate::{Duty, DutyKind, Value};
 pub enum PeerMessage {
     /// The sender's state. A node sends it every second and when it changes.
     Status(PeerStatus),
-    /// The sender's beacon nodes. A node sends this once a slot, to a peer that connects, and when their checkpoints change.
+    /// A report on the sender's beacon nodes. Sent once per slot, to a newly connected peer, and when their checkpoints change.
     BeaconNodes(BeaconReport),
-    /// Validators of the cluster that the sender knows to be slashed, and that its operator has not acknowledged. A node sends this with
-    /// each status while there are any, and names at most [`crate::MOST_REPORTED_SLASHINGS`].
+    /// The cluster's validators that the sender knows to be slashed, and that its operator has not acknowledged. Sent with each status
+    /// while there are any, and limited to [`crate::MOST_REPORTED_SLASHINGS`].
     Slashed(BTreeSet<ValidatorIndex>),
-    /// The sender would rather be in this round. It goes on voting in its current round.
+    /// The sender wants to skip ahead to `round`. It keeps voting in its current round meanwhile.
     Skip {
-        /// The instance.
+        /// The duty that identifies the consensus instance.
         duty: Duty,
-        /// The round.
+        /// The round to skip to.
         round: Round,
     },
-    /// The sender needs the value that votes have named.
+    /// Requests a value that the sender knows only by its hash from votes.
     ValueRequest {
-        /// The instance.
+        /// The duty that identifies the consensus instance.
         duty: Duty,
         /// The value's hash.
         hash: Hash,
     },
     /// The response to a request for a value.
     Value {
-        /// The instance.
+        /// The duty that identifies the consensus instance.
         duty: Duty,
         /// The value.
         value: Value,
     },
     /// The decided block with its payload envelope, from the node that built it (Gloas). The blobs need not be sent.
     Payload(Arc<Proposal>),
-    /// The block is signed, and the sender's beacon nodes have not seen it. The node that holds its payload may send a copy.
+    /// Requests the full version of a signed block that the sender's beacon nodes have not seen. The node that holds the payload may send a
+    /// copy.
     BlockRequest {
         /// The block's slot.
         slot: Slot,
@@ -54,7 +55,7 @@ pub enum PeerMessage {
     WholeBlock(Arc<Proposal>),
     /// The head that the sender's sync committee members would sign, or have signed.
     SyncHead {
-        /// The slot of their messages.
+        /// The slot of the sync committee messages.
         slot: Slot,
         /// The head.
         head: SyncHead,
@@ -62,7 +63,7 @@ pub enum PeerMessage {
 }
 
 impl PeerMessage {
-    /// The duty at whose end the message becomes useless. A status or a report has none; the next one replaces it.
+    /// Returns the duty that this message belongs to and expires with. Statuses and reports have none, since the next one replaces them.
     pub fn duty(&self) -> Option<Duty> {
         match self {
             PeerMessage::Status(_) | PeerMessage::BeaconNodes(_) | PeerMessage::Slashed(_) => None,
@@ -77,28 +78,28 @@ impl PeerMessage {
     }
 }
 
-/// What a node tells a peer of itself. A false status can cost rounds, and never safety.
+/// The status that a node regularly sends to each peer. A false status can waste consensus rounds, but cannot affect safety.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// The first slot in whose instances the node votes. `None` while it votes in none.
+    /// The first slot in whose consensus instances the sender votes. `None` while it is not voting.
     pub votes_from: Option<Slot>,
-    /// The latest undecided duties for which its beacon nodes gave no usable value, at most [`PeerStatus::MOST_FAILED`].
+    /// The latest undecided duties for which the sender's beacon nodes returned no usable value, at most [`PeerStatus::MOST_FAILED`].
     pub failed: Vec<Duty>,
-    /// Whether its validator client signs only full blocks, so that leaders must not blind theirs.
+    /// Whether the sender's validator client signs only full blocks, so leaders must not blind theirs.
     pub needs_full_blocks: bool,
-    /// Whether its nearest quorum is too far for the rounds of the wire's timer.
+    /// Whether the sender's latency to its nearest quorum is too high for a round to finish within the standard QBFT timer.
     pub has_slow_lines: bool,
-    /// Whether it stops within seconds. It names no slot in `votes_from` then, which is all that older releases read.
+    /// Whether the sender will shut down within seconds. It then also clears `votes_from`, which is all that older releases read.
     pub is_leaving: bool,
-    /// When it was sent, by the sender's clock.
+    /// When the status was sent, by the sender's clock.
     pub sent_at: Time,
-    /// `sent_at` of the receiver's latest status, plus the time for which the sender has had that status. The receiver's clock is
-    /// one round trip ahead of this when the message arrives.
+    /// Lets the receiver measure the round-trip time: the `sent_at` of the receiver's latest status, plus how long the sender has held that
+    /// status. On arrival, the receiver's clock is one round trip ahead of this.
     pub echo: Option<Time>,
 }
 
 impl PeerStatus {
-    /// The most duties that a status names as failed.
+    /// The maximum number of failed duties in a status.
     pub const MOST_FAILED: usize = 8;
 }
 
@@ -111,7 +112,7 @@ pub struct SyncHead {
     pub slot: Option<Slot>,
 }
 
-/// Which protocol the cluster uses, as far as this node can tell. It is the fast one while no peer is old.
+/// Which protocol the cluster uses, as seen by this node. It uses the fast protocol while `old_peers` is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterProtocol {
     /// The connected peers that speak only Charon's protocol.

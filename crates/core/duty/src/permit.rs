@@ -1,4 +1,4 @@
-//! What this node may sign of a decision, as the ledger permits it.
+//! Tracks which parts of a decided value the ledger permits this node to sign.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,10 +24,10 @@ pub(crate) enum PermitStatus {
     Unavailable { retry_at: Option<Time>, rejection: Rejection },
     /// This node may sign nothing slashable at the moment. The permit is requested as soon as that changes.
     Withheld(Reason),
-    /// The decision does not fit its duty: more peers are Byzantine than the cluster tolerates, or the operators have configured their
-    /// nodes differently. No permit is requested.
+    /// The decided value is invalid for its duty: more peers are Byzantine than the cluster tolerates, or the operators have configured
+    /// their nodes differently. No permit is requested.
     Refused(Reason),
-    /// The engine has refused each validator itself, and the ledger has recorded nothing.
+    /// The engine itself rejected every validator, so the ledger has recorded nothing.
     Denied(BTreeMap<GroupKey, Rejection>),
     /// The ledger has recorded `roots`, so signatures over them may leave the process. `refused` has the validators that may not sign,
     /// each with the reason, or with `None` if its permit was granted and then revoked.
@@ -35,7 +35,8 @@ pub(crate) enum PermitStatus {
 }
 
 impl PermitStatus {
-    /// The status after the ledger's response. A validator client waits for the duty until `respond_by`.
+    /// Converts the ledger's response into a status. A failed write is retried only until `respond_by`, when the validator client stops
+    /// waiting.
     pub(crate) fn from_permit(
         permit: Result<Permit, Rejection>,
         now: Time,
@@ -81,7 +82,7 @@ impl PermitStatus {
     }
 }
 
-/// The reason to refuse a value that the ledger has refused for these validators, and the most serious of the refusals.
+/// Summarises the ledger's per-validator rejections of a value: returns the reason for rejecting the value, and the most serious rejection.
 pub(crate) fn why_refused(refused: &[(GroupKey, Rejection)]) -> (Reason, Option<&Rejection>) {
     let find = |is_meant: fn(&Rejection) -> bool| {
         refused.iter().map(|(_, rejection)| rejection).find(|rejection| is_meant(rejection))
@@ -98,7 +99,7 @@ pub(crate) fn why_refused(refused: &[(GroupKey, Rejection)]) -> (Reason, Option<
     }
 }
 
-/// The request to the ledger for signing the content.
+/// Builds the ledger request for signing `content`.
 pub(crate) fn request(duty: Duty, content: &Content, spec: &Spec) -> Request {
     let mut roots = SigningRoots::new(spec);
     let items = match content {

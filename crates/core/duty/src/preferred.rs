@@ -1,7 +1,7 @@
-//! The cluster's proposer preferences for coming proposals, and the gas limit that this node puts in them (Gloas).
+//! Tracks the cluster's proposer preferences for upcoming proposals, and chooses the gas limit that this node puts in them (Gloas).
 //!
-//! The network accepts only the first proposer preferences for a proposal, and bids for the slot have to follow them. So published
-//! proposer preferences stay in force, whatever has changed since.
+//! The network accepts only the first proposer preferences for a proposal, and bids for the slot must follow them. So published proposer
+//! preferences stay in force, whatever has changed since.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use cluster::GroupKey;
 use eth::{ProposerPreferences, SignedProposerPreferences, Slot};
 use qbft::PeerIndex;
 
-/// The most proposer preferences that are kept for a slot. Each reorganisation that changes the dependent root adds one entry.
+/// The maximum number of proposer preferences kept per slot. Each reorg that changes the dependent root adds one entry.
 const MAX_BRANCHES: usize = 8;
 
 /// The published proposer preferences, and those that peers have signed. The owner passes only slots within a few epochs, and calls
 /// [`Preferred::forget_before`].
 #[derive(Clone, Debug, Default)]
 pub struct Preferred {
-    /// For each slot, in the order of their latest publication.
+    /// The published preferences of each slot, ordered by when they were last published.
     published: BTreeMap<Slot, Vec<(GroupKey, SignedProposerPreferences)>>,
     of_peers: BTreeMap<Slot, BTreeMap<PeerIndex, ProposerPreferences>>,
 }
@@ -27,7 +27,8 @@ fn is_same_proposal(one: &ProposerPreferences, other: &ProposerPreferences) -> b
 }
 
 impl Preferred {
-    /// Takes fully signed proposer preferences and returns those to publish: the earlier ones, if the proposal already has some.
+    /// Records fully signed proposer preferences, and returns the ones to publish. If the proposal already has preferences, those earlier
+    /// ones are returned.
     pub fn publish(
         &mut self,
         key: GroupKey,
@@ -59,17 +60,17 @@ impl Preferred {
         self.published.values().flatten()
     }
 
-    /// Notes what a peer has signed, in place of what it signed for the slot before.
+    /// Records the preferences that a peer signed, replacing its earlier ones for the slot.
     pub fn note_peer(&mut self, peer: PeerIndex, signed: ProposerPreferences) {
         self.of_peers.entry(signed.proposal_slot).or_default().insert(peer, signed);
     }
 
-    /// Whether this node gives up the scheduled gas limit of `wanted` for the one in the validator's registration.
+    /// Whether this node should fall back from the scheduled gas limit in `wanted` to the one in the validator's registration.
     ///
-    /// Earlier releases, validator clients and nodes whose beacon node has another schedule do not sign the scheduled limit. The
-    /// registered limit is the only one that all nodes know, and proposer preferences with that limit are better than none. So a node
-    /// gives way if nothing is published and a peer has signed any other limit. Peers that agree are not counted, because their
-    /// signatures may be wrong. Call this only after the peers have had time to sign, or the fastest peer decides alone.
+    /// Earlier releases, validator clients and nodes whose beacon node has a different schedule do not sign the scheduled limit. The
+    /// registered limit is the only one that all nodes know, and proposer preferences with that limit are better than none. So a node falls
+    /// back if nothing is published and a peer has signed any other limit. Peers that agree are not counted, because their signatures may
+    /// be invalid. Call this only after the peers have had time to sign, or the fastest peer decides alone.
     pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {
         let has_other_limit = |signed: &ProposerPreferences| {
             signed != wanted

@@ -1,4 +1,5 @@
-//! What this node knows of its peers from their statuses: who speaks the fast protocol, who can lead, and how far away they are.
+//! Tracks peers through their status messages: which speak the fast protocol, which can lead a round, and their round-trip times. An *old*
+//! peer is one that speaks only Charon's protocol.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -6,25 +7,26 @@ use qbft::{PeerIndex, Time};
 
 use crate::{Duty, PeerStatus};
 
-/// The pause between two statuses of a node.
+/// The interval between a node's status messages.
 pub(crate) const STATUS_INTERVAL_MS: i64 = 1_000;
 
 /// A peer is absent once it has sent no status for this long, which allows one status to be missing.
 const SILENCE_MS: i64 = 2_500;
 
-/// The round trip that is assumed for a peer until it has been measured. It gives a first round timeout of a second.
+/// The round-trip time assumed for a peer until it has been measured. It gives an initial round timeout of one second.
 const ASSUMED_ROUND_TRIP_NS: i64 = 300_000_000;
 
-/// The longest round trip that counts.
+/// Measured round-trip times are capped at this value.
 const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 
-/// The timeout for a round trip of 800 ms. On slower lines a proposal no longer arrives within the second that the timer gives a round.
+/// The round timeout for an 800 ms round trip, above which links count as slow. On slower links, a proposal no longer arrives within the
+/// one second that the QBFT timer allows per round.
 pub(crate) const SLOW_ROUND_NS: i64 = 2_500_000_000;
 
-/// The median of so many round trips counts, so that one status which waited behind a block changes nothing.
+/// A peer's round-trip time is the median of this many samples, so that one status queued behind a block has no effect.
 const SAMPLES: usize = 5;
 
-/// The peers' states.
+/// Tracks each peer's availability, protocol support and round-trip time.
 #[derive(Debug)]
 pub(crate) struct Presence {
     peers: BTreeMap<PeerIndex, Peer>,
@@ -48,13 +50,13 @@ impl Peer {
         self.status.as_ref().filter(|(at, _)| now < at.plus_ms(SILENCE_MS)).map(|(_, status)| status)
     }
 
-    /// Whether the peer has sent no status, although it has been connected for long enough to send two.
+    /// Whether the peer certainly speaks only Charon's protocol: it has sent no status, despite being connected long enough to send two.
     fn is_surely_old(&self, now: Time) -> bool {
         self.status.is_none() && self.connected_at.is_some_and(|at| now >= at.plus_ms(SILENCE_MS))
     }
 
-    /// A peer that spoke the fast protocol is given time for its first status on a new connection. Otherwise a block that is requested in
-    /// that moment would travel with its blobs.
+    /// Whether the peer is treated as speaking only Charon's protocol. A peer that previously spoke the fast protocol gets time to send its
+    /// first status on a new connection. Otherwise a block requested at that moment would be sent with its blobs.
     fn is_old(&self, now: Time) -> bool {
         self.is_surely_old(now) || (self.connected_at.is_some() && self.status.is_none() && !self.was_fast)
     }
@@ -75,7 +77,7 @@ impl Presence {
         self.peers.entry(peer).or_default().connected_at = Some(now);
     }
 
-    /// Forgets the peer's status, since another program may be running when it connects again.
+    /// Forgets a disconnected peer's status, since it may reconnect running different software.
     pub(crate) fn disconnect(&mut self, peer: PeerIndex, now: Time) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.was_fast = peer.status.is_some() || (peer.was_fast && !peer.is_surely_old(now));
@@ -84,7 +86,8 @@ impl Presence {
         }
     }
 
-    /// Keeps a peer's status. True if that may change in which instances the peer is present, or which timer they have.
+    /// Records a peer's status. Returns true if this may change which consensus instances the peer is available for, or which timer they
+    /// use.
     pub(crate) fn note_status(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) -> bool {
         let peer = self.peers.entry(peer).or_default();
         if let Some(round_trip_ns) =
@@ -103,8 +106,8 @@ impl Presence {
         is_new
     }
 
-    /// Notes that the peer has sent a vote or a signature. If it does so while it sends no statuses, it is old: its last status came from
-    /// an earlier process, and was handled only after the new connection.
+    /// Records that the peer sent a vote or a signature. A peer that does so without sending statuses speaks only Charon's protocol: its
+    /// last status came from an earlier process, and was handled only after the new connection.
     pub(crate) fn note_activity(&mut self, peer: PeerIndex, now: Time) {
         if let Some(peer) = self.peers.get_mut(&peer)
             && peer.status.is_some()
@@ -115,25 +118,26 @@ impl Presence {
         }
     }
 
-    /// The `echo` of a status that is sent to the peer now.
+    /// Returns the `echo` field for a status sent to the peer now.
     pub(crate) fn echo(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let (at, status) = self.peers.get(&peer)?.status.as_ref()?;
         Some(Time(status.sent_at.0.saturating_add(now.0.saturating_sub(at.0))))
     }
 
-    /// Whether this node may use the rules that an old node does not know. That takes a quorum which knows them, and no connected old peer.
-    /// A quorum alone is not enough: it may include a Byzantine peer, and the honest old one would then be needed.
+    /// Whether this node may use the fast protocol's rules. That requires a quorum that supports them, and no connected peer that speaks
+    /// only Charon's protocol. A quorum alone is not enough: it may include a Byzantine peer, and the honest Charon peer would then be
+    /// needed.
     pub(crate) fn allows_fast(&self, now: Time) -> bool {
         self.speaking(now).count() >= self.needed && self.old(now).next().is_none()
     }
 
-    /// The peers whose statuses arrive.
+    /// Returns the peers that have recently sent a status.
     pub(crate) fn speaking(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some())
     }
 
-    /// The peers to ask for a value, in order: those that have delivered votes for it, those whose statuses arrive, and those whose first
-    /// status may be on its way. A vote can overtake that status.
+    /// Returns the peers to request a value from, in order: those that delivered votes for it, those that are sending statuses, and those
+    /// whose first status may still be in flight. A vote can overtake that status.
     pub(crate) fn peers_to_query(&self, senders: &[PeerIndex], now: Time) -> Vec<PeerIndex> {
         let rank = |(index, peer): (&PeerIndex, &Peer)| {
             let place = senders.iter().position(|sender| sender == index);
@@ -153,12 +157,13 @@ impl Presence {
         self.those(move |peer| peer.is_old(now))
     }
 
-    /// The connected peers that have sent no status on this connection. One that was fast before may have come back as an old one.
+    /// Returns the connected peers that have sent no status on this connection. A peer that spoke the fast protocol before may have come
+    /// back with only Charon's.
     pub(crate) fn possibly_old(&self) -> impl Iterator<Item = PeerIndex> {
         self.those(|peer| peer.connected_at.is_some() && peer.status.is_none())
     }
 
-    /// The old peers, without those whose first status may be on its way.
+    /// Returns the peers that certainly speak only Charon's protocol, excluding those whose first status may still be in flight.
     pub(crate) fn surely_old(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.is_surely_old(now))
     }
@@ -168,7 +173,8 @@ impl Presence {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.needs_full_blocks))
     }
 
-    /// Whether the peer can be expected to vote in the duty's instance, and to propose if it leads. An old peer says nothing, so it is.
+    /// Whether the peer can be expected to vote in the duty's instance, and to propose if it leads. A peer that speaks only Charon's
+    /// protocol sends no status, so it is assumed to be present.
     pub(crate) fn is_present(&self, peer: PeerIndex, duty: Duty, now: Time) -> bool {
         let is_ready = |status: &PeerStatus| {
             status.votes_from.is_some_and(|first| first <= duty.slot) && !status.failed.contains(&duty)
@@ -176,7 +182,7 @@ impl Presence {
         self.peers.get(&peer).is_some_and(|peer| peer.is_old(now) || peer.status(now).is_some_and(is_ready))
     }
 
-    /// The round trip to the farthest peer of the nearest quorum.
+    /// Returns the round-trip time to the slowest peer of the fastest quorum.
     pub(crate) fn round_trip_ns(&self, now: Time) -> i64 {
         let mut round_trips: Vec<i64> = self.round_trips_ns(now).collect();
         round_trips.sort_unstable();
@@ -185,33 +191,34 @@ impl Presence {
             .map_or(0, |last| round_trips.get(last).copied().unwrap_or(ASSUMED_ROUND_TRIP_NS))
     }
 
-    /// How long a round may take before this node first asks to skip it.
+    /// Returns how long a round may take before this node first requests to skip it.
     pub(crate) fn round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now))
     }
 
-    /// Whether even the nearest quorum is too far for the rounds of the wire's timer.
+    /// Whether the latency to even the nearest quorum is too high for a round to finish within the standard QBFT timer.
     pub(crate) fn has_slow_lines(&self, now: Time) -> bool {
         self.round_timeout_ns(now) > SLOW_ROUND_NS
     }
 
-    /// The peers that say so of themselves.
+    /// Returns the peers whose status reports slow links.
     pub(crate) fn with_slow_lines(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.has_slow_lines))
     }
 
-    /// The timeout for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the next round
-    /// itself, so the farthest peer gets the time to vote too. It may be that peer, so it cannot raise the timeout above a second.
+    /// Returns the round timeout for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the
+    /// next round, so the farthest peer also gets time to vote. The farthest peer may itself be Byzantine, so it cannot raise the timeout
+    /// above one second.
     pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
     }
 
-    /// The longest that a round can need for its messages, whichever peers its quorum has.
+    /// Returns the longest that a round's messages can take, whichever peers form the quorum.
     pub(crate) fn longest_round_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.farthest_ns(now))
     }
 
-    /// The round trip to the farthest peer whose statuses arrive.
+    /// Returns the highest round-trip time among the peers that are sending statuses.
     fn farthest_ns(&self, now: Time) -> i64 {
         self.round_trips_ns(now).max().unwrap_or(0)
     }
@@ -225,7 +232,7 @@ impl Presence {
     }
 }
 
-/// A round needs two round trips; the rest is for checking the value.
+/// Derives a round timeout from a round-trip time. A round needs two round trips; the rest is for validating the value.
 fn round_timeout_ns(round_trip_ns: i64) -> i64 {
     3 * round_trip_ns + 100_000_000
 }

@@ -1,29 +1,30 @@
-//! The priorities that the peers have in common, scored as in docs/protocol/wire.md 4.8.
+//! Charon's priority protocol: each peer ranks the versions, protocols and block types that it supports, and scoring finds those that they
+//! have in common (docs/protocol/wire.md 4.8).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The topic of the protocol suite's versions.
+/// The priority topic that lists the protocol suite versions that a node supports.
 pub const VERSIONS: &str = "version";
-/// The topic of protocols.
+/// The priority topic that lists the protocols that a node supports.
 pub const PROTOCOLS: &str = "protocol";
-/// The topic of the kinds of blocks that a node takes.
+/// The priority topic that lists the block types that a node accepts.
 pub const PROPOSALS: &str = "proposal";
-/// The priority that stands for builders' blocks.
+/// The entry in the `PROPOSALS` topic that means that a node accepts builder blocks.
 pub const BUILDER: &str = "builder";
 
-/// A peer names fewer priorities than this per topic.
+/// The exclusive upper limit on a peer's priorities per topic.
 pub const MAX_PRIORITIES: usize = 1_000;
-/// The most topics of a peer. Charon has three.
+/// The maximum number of topics per peer. Charon has three.
 pub const MAX_TOPICS: usize = 100;
 
-/// The priorities of one peer.
+/// One peer's ranked preferences for each topic, such as versions and protocols.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerPriorities {
-    /// The peer's libp2p identity in base58; it fixes the order of processing.
+    /// The peer's libp2p ID in base58. Peers are scored in the order of this ID.
     pub peer_id: String,
     /// The duty the exchange is for.
     pub duty: crate::Duty,
-    /// By topic, most preferred first.
+    /// The peer's priorities for each topic, most preferred first.
     pub topics: Vec<Topic>,
 }
 
@@ -32,7 +33,7 @@ pub struct PeerPriorities {
 pub struct Topic {
     /// The topic.
     pub topic: String,
-    /// Most preferred first.
+    /// The supported options, most preferred first.
     pub priorities: Vec<String>,
 }
 
@@ -45,7 +46,7 @@ pub struct SignedPriorities {
     pub signature: Vec<u8>,
 }
 
-/// What the peers have in common, as a leader proposes it.
+/// The priorities that the peers have in common, as proposed by a leader, with the reports that they were computed from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonPriorities {
     /// The priorities that peers reported to the leader.
@@ -55,13 +56,13 @@ pub struct CommonPriorities {
 }
 
 impl CommonPriorities {
-    /// What the peers have in common on the topic, most preferred first.
+    /// Returns the common priorities for `topic`, most preferred first.
     pub fn on(&self, topic: &str) -> impl Iterator<Item = &str> {
         let topic = self.topics.iter().find(|scored| scored.topic == topic);
         topic.into_iter().flat_map(|scored| scored.priorities.iter().map(|(priority, _)| priority.as_str()))
     }
 
-    /// The libp2p identities of the peers whose signed list of accepted kinds of blocks lacks builders' blocks.
+    /// Returns the libp2p IDs of the peers whose signed priorities list accepted block types that exclude builder blocks.
     pub fn against_builders(&self) -> BTreeSet<&str> {
         let takes_none =
             |topic: &Topic| topic.topic == PROPOSALS && !topic.priorities.iter().any(|kind| kind == BUILDER);
@@ -72,8 +73,8 @@ impl CommonPriorities {
             .collect()
     }
 
-    /// Whether so many peers refuse builders' blocks that the others are fewer than the threshold. The leader chooses whose priorities
-    /// it includes, so a peer that is left out counts as accepting builders' blocks.
+    /// Whether so many peers reject builder blocks that the rest cannot reach the threshold. The leader chooses whose priorities to
+    /// include, so an omitted peer counts as accepting builder blocks.
     pub fn rules_out_builders(&self, peers: usize, threshold: usize) -> bool {
         self.against_builders().len() > peers.saturating_sub(threshold)
     }
@@ -92,12 +93,12 @@ impl CommonPriorities {
     }
 }
 
-/// What enough peers share on one topic.
+/// The priorities for one topic that enough peers share, with their scores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scored {
     /// The topic.
     pub topic: String,
-    /// Highest score first.
+    /// The priorities with their scores, highest first.
     pub priorities: Vec<(String, i64)>,
 }
 
@@ -113,21 +114,21 @@ pub enum PriorityError {
     /// A peer occurs twice.
     #[error("a peer sent preferences twice")]
     DuplicatePeer,
-    /// A peer names too many topics.
+    /// A peer lists too many topics.
     #[error("a peer listed more than {MAX_TOPICS} topics")]
     TooManyTopics,
-    /// A peer names a topic twice.
+    /// A peer lists a topic twice.
     #[error("a peer listed a topic twice")]
     DuplicateTopic,
-    /// A peer names a priority twice.
+    /// A peer lists a priority twice.
     #[error("a peer listed a priority twice")]
     DuplicatePriority,
-    /// A peer names too many priorities.
+    /// A peer lists too many priorities.
     #[error("a peer listed {MAX_PRIORITIES} or more priorities")]
     TooManyPriorities,
 }
 
-/// Scores, by position, the priorities that at least `minimum` peers name. Topics are ordered by `topic_hash`.
+/// Scores the priorities that at least `minimum` peers list, by their position in each list. Topics are ordered by `topic_hash`.
 ///
 /// # Errors
 /// No peer sent priorities, or a peer's priorities are invalid; see [`PriorityError`].
@@ -187,10 +188,10 @@ fn check(preferences: &[&PeerPriorities]) -> Result<(), PriorityError> {
 }
 
 impl PeerPriorities {
-    /// Checks the priorities of one peer.
+    /// Validates one peer's priorities.
     ///
     /// # Errors
-    /// There are too many topics or priorities, or one is named twice.
+    /// There are too many topics or priorities, or one is listed twice.
     pub fn check(&self) -> Result<(), PriorityError> {
         if self.topics.len() > MAX_TOPICS {
             return Err(PriorityError::TooManyTopics);

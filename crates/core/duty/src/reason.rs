@@ -1,4 +1,4 @@
-//! Why something was not done: a closed list, each with a code for machines and a sentence for the operator.
+//! The closed list of reasons why something was not done. Each has a machine-readable code and an explanation for the operator.
 
 mod texts;
 
@@ -6,7 +6,7 @@ use std::fmt;
 
 use crate::DutyKind;
 
-/// Why a value was refused, a request ended without an answer, or a duty was missed.
+/// Why a value or a request was rejected, or a duty was missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Reason {
     /// No validator of the cluster has this duty.
@@ -21,53 +21,53 @@ pub enum Reason {
     Undecided,
     /// Too few partial RANDAO reveals for a block.
     RandaoIncomplete,
-    /// The ledger refused.
+    /// The ledger refused to permit the signature.
     LedgerRefused,
-    /// The ledger could not write.
+    /// The ledger could not write to disk.
     LedgerUnavailable,
     /// The validator client never signed.
     ValidatorClientSilent,
     /// Fewer partial signatures than the threshold arrived.
     PartialsMissing,
-    /// The beacon node did not take the publication.
+    /// The beacon node did not accept the publication.
     PublicationFailed,
-    /// The signature is not the share's.
+    /// The signature is not valid for the key share.
     WrongSignature,
     /// What was signed is not what the cluster decided.
     NotTheDecidedValue,
-    /// More requests are waiting than the node holds.
+    /// Too many requests are already pending.
     TooManyRequests,
-    /// The value is empty or of another kind than the duty.
+    /// The value is empty, or is for a different kind of duty.
     WrongKindOfValue,
-    /// The value names a validator that is not on duty.
+    /// The value includes a validator that is not on duty.
     ForeignValidator,
     /// The value leaves out validators that are on duty.
     OmitsValidators,
-    /// The value gives a validator another place in the committees than the beacon node.
+    /// The value gives a validator a different committee position than the beacon node does.
     WrongCommittee,
     /// The value is for another slot.
     WrongSlot,
-    /// Source or target epoch are not the slot's.
+    /// The source or target epoch is wrong for the slot.
     WrongEpoch,
     /// Source or target differ from those of the local beacon node.
     CheckpointsDiffer,
-    /// The beacon nodes have given attestation data, but have confirmed no source and target.
+    /// The beacon nodes returned attestation data, but have not confirmed a source and target.
     CheckpointsUnconfirmed,
-    /// The threshold is above the quorum, and the decided source is not that of this node's beacon nodes.
+    /// The threshold is above the quorum, and this node's beacon nodes contradict the decided source checkpoint.
     SourceContradicted,
     /// The duties of the slot are not known yet.
     DutiesUnknown,
     /// The local beacon node has not responded yet.
     OwnViewMissing,
-    /// The block is by another proposer.
+    /// The block has the wrong proposer.
     WrongProposer,
     /// The block's parent is unknown to the local beacon node.
     ParentUnknown,
     /// The block's RANDAO reveal is not the validator's.
     WrongRandao,
-    /// The block pays another fee recipient than the cluster's.
+    /// The block pays a fee recipient other than the cluster's.
     WrongFeeRecipient,
-    /// The block pays another fee recipient, and the cluster had published no proposer preferences that name its own.
+    /// The block pays the wrong fee recipient, and the cluster had not published proposer preferences with the right one.
     NoPreferences,
     /// Signing the value would be slashable.
     LedgerRefusesValue,
@@ -79,35 +79,35 @@ pub enum Reason {
     SelectionsMissing,
     /// The validator does not aggregate in this slot.
     NotAnAggregator,
-    /// What is to be aggregated was not decided.
+    /// The attestation data to aggregate was not decided.
     AttestationUndecided,
-    /// The members signed different head blocks.
+    /// The nodes signed different head blocks in their sync committee messages.
     HeadsDiffer,
     /// The sync committee message that a contribution builds on is not complete.
     SyncMessageIncomplete,
-    /// The contribution is for another block than the cluster's sync committee message.
+    /// The contribution is for a different block than the cluster's sync committee message.
     OtherBlock,
-    /// Validators of one committee are given different aggregates.
+    /// The value gives different aggregates to validators in the same committee.
     AggregatesDiffer,
-    /// The aggregate lacks attestations that the local beacon node has.
+    /// The aggregate is missing attestations that the local beacon node has.
     ThinAggregate,
-    /// This node's share has signed something else for the duty.
+    /// This node's key share has already signed a different message for the duty.
     SignedOtherwise,
-    /// The block is a builder's, and the cluster wants none.
+    /// The block comes from a builder, but the cluster does not accept builder blocks.
     BuilderNotWanted,
-    /// More exits are waiting for signatures than the node holds.
+    /// Too many exits are already waiting for signatures.
     TooManyExits,
-    /// It is not known yet whether the ledger is the one that was written last.
+    /// The rollback check has not yet confirmed that the ledger is up to date.
     LedgerUnwitnessed,
-    /// The node runs twice, and this is the newer process.
+    /// Two processes are running as this node, and this is the newer one.
     RunTwice,
     /// A validator of the cluster is slashed, and the operator has not acknowledged that.
     Brake,
-    /// New key shares sign instead of this node's shares.
+    /// This node's key shares have been replaced by new ones.
     SharesExpired,
     /// The attested block is unknown to the local beacon node.
     HeadUnknown,
-    /// The client put its own partial selection proof where the complete one belongs.
+    /// The validator client used its own partial selection proof instead of the complete one.
     SelectionIncomplete,
     /// The local beacon node has not verified the block that is attested to or built on.
     BlockOptimistic,
@@ -125,9 +125,9 @@ pub enum Reason {
     ParentPayloadDropped,
     /// The block's bid or payload pays too little.
     PaysTooLittle,
-    /// The attestation's head does not descend from its target.
+    /// The attestation's head does not descend from its target checkpoint.
     HeadOffTarget,
-    /// The payload that the block promises is not there.
+    /// The block commits to a payload that is not available.
     PayloadMissing,
     /// The local beacon node has seen no block of the slot, so there is no payload to attest to.
     NoBlock,
@@ -137,11 +137,11 @@ pub enum Reason {
     DecidedLate,
     /// Enough partial signatures arrived, but some only after the deadline.
     PartialsLate,
-    /// No sync committee duty is signed while the local beacon node's head is not verified.
+    /// The local beacon node's head is not verified, so no sync committee duty is signed.
     HeadOptimistic,
     /// The node that built the decided block has not published it, or has not sent its payload.
     LeaderDidNotPublish,
-    /// Another node was to publish the decided block, and the local beacon nodes cannot show whether it has.
+    /// Another node was responsible for publishing the decided block, and the local beacon nodes cannot show whether it did.
     PublicationUnseen,
     /// The validator is slashed.
     ValidatorSlashed,
@@ -164,7 +164,7 @@ pub enum Step {
     Sign,
     /// The nodes exchange what their validator clients signed.
     Exchange,
-    /// The beacon node takes the complete signature.
+    /// The beacon node accepts the fully signed message.
     Publish,
 }
 
@@ -257,7 +257,7 @@ impl Reason {
         Reason::ValidatorSlashed,
     ];
 
-    /// The code, stable across versions.
+    /// Returns the machine-readable code, which is stable across versions.
     pub const fn code(self) -> &'static str {
         self.entry().code
     }
@@ -338,7 +338,7 @@ impl Reason {
         }
     }
 
-    /// Whether a value may have been refused for this reason only because this node is a moment behind its peers.
+    /// Whether a rejection for this reason may just mean that this node is slightly behind its peers.
     pub(crate) const fn may_mean_behind(self) -> bool {
         matches!(
             self,
@@ -350,7 +350,8 @@ impl Reason {
         )
     }
 
-    /// Whether peers had time and cause to sign a duty that was missed for this reason. If not, no peer is blamed for a missing signature.
+    /// Whether peers had the time and opportunity to sign a duty that was missed for this reason. If not, no peer is blamed for a missing
+    /// signature.
     pub const fn peers_could_sign(self) -> bool {
         !matches!(
             self,
@@ -363,22 +364,22 @@ impl Reason {
         )
     }
 
-    /// What the reason means and what to do about it.
+    /// Returns the explanation for the operator: what the reason means and what to do about it.
     pub const fn text(self) -> &'static str {
         self.entry().text
     }
 
-    /// The text for a duty of that kind that stopped for this reason.
+    /// Returns the explanation for the operator, tailored to a duty of this kind.
     pub const fn text_for(self, kind: DutyKind) -> &'static str {
         self.entry_for(kind).text
     }
 
-    /// What has happened to a duty of that kind, without what to do.
+    /// Returns only the cause from the explanation for a duty of this kind, without the advice.
     pub const fn cause_for(self, kind: DutyKind) -> &'static str {
         self.entry_for(kind).cause
     }
 
-    /// What the operator does about it, if the reason says so.
+    /// Returns only the advice from the explanation for a duty of this kind, if there is any.
     pub const fn step_for(self, kind: DutyKind) -> Option<&'static str> {
         self.entry_for(kind).step
     }

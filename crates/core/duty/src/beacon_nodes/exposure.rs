@@ -1,4 +1,4 @@
-//! What a bug in one client can do to the cluster.
+//! Assesses client diversity: the harm that a bug in one consensus or execution client could do to the cluster.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -12,9 +12,9 @@ use super::report::{BeaconReport, EndpointReport, Role};
 /// What happens to the cluster if a client follows an invalid fork.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Harm {
-    /// The cluster goes on, on the valid chain.
+    /// The cluster keeps attesting on the valid chain.
     Nothing,
-    /// The cluster stops attesting until the client is mended. Nothing is lost for good.
+    /// The cluster stops attesting until the client is fixed. There is no permanent damage.
     Stop,
     /// The cluster attests to the invalid fork, and cannot return from it without being slashed.
     WrongFork,
@@ -23,34 +23,35 @@ pub enum Harm {
 /// A client whose bug would harm the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientRisk {
-    /// The client's layer.
+    /// Whether it is a consensus client or an execution client.
     pub layer: Layer,
     /// The client.
     pub client: ClientCode,
-    /// What its bug can do.
+    /// The harm that a bug in this client could cause.
     pub harm: Harm,
-    /// The nodes that it would mislead, or for [`Harm::Stop`] also those that it would stop.
+    /// The nodes that the bug would put on the invalid fork. For [`Harm::Stop`], this includes the nodes that it would only halt.
     pub nodes: Vec<PeerIndex>,
-    /// The fewest of these that must depend on another client to make the harm less.
+    /// A minimal subset of `nodes` that would have to switch to another client to reduce the harm.
     pub advised: Vec<PeerIndex>,
-    /// The known client of this layer that the cluster uses least.
+    /// The suggested replacement: the known client of the same layer that the cluster uses least.
     pub instead: Option<ClientCode>,
 }
 
-/// What a bug in one client can do to the cluster.
+/// The cluster's exposure to a bug in any single consensus or execution client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exposure {
-    /// The clients that can do harm, the worst first.
+    /// The clients whose bugs could harm the cluster, worst first.
     pub risks: Vec<ClientRisk>,
-    /// The nodes that have not named both clients of all their main beacon nodes. Unknown clients count as different from all others, so
-    /// the harm may be greater.
+    /// The nodes that have not reported the consensus and execution client of every main beacon node. An unknown client is assumed to
+    /// differ from all others, so the real harm may be greater.
     pub unknown: Vec<PeerIndex>,
-    /// Whether the cluster lacks the clients that the two-client rule of some node demands. That node then votes for no attestation.
+    /// True if some node has enabled the two-client rule, but the cluster's clients are not diverse enough to satisfy it. That node then
+    /// votes for no attestation data.
     pub lacks_second_client: bool,
 }
 
 impl Exposure {
-    /// The exposure of a cluster whose nodes have given these reports, in the operators' order. All beacon nodes count as answering.
+    /// Computes the exposure from each node's report, in operator order. Assumes that all beacon nodes are responsive.
     pub fn of(reports: &[Option<BeaconReport>], threshold: usize) -> Exposure {
         let endpoints = || reports.iter().flatten().flat_map(|report| &report.endpoints);
         let used = |layer| endpoints().filter_map(move |endpoint| Some((layer, endpoint.clients.of(layer)?)));
@@ -74,7 +75,7 @@ impl Exposure {
         }
     }
 
-    /// The worst that one client can do.
+    /// Returns the worst harm that a bug in a single client could cause.
     pub fn harm(&self) -> Harm {
         self.risks.first().map_or(Harm::Nothing, |risk| risk.harm)
     }
@@ -84,7 +85,8 @@ fn nodes(reports: &[Option<BeaconReport>]) -> impl Iterator<Item = (PeerIndex, O
     (0..=u8::MAX).map(PeerIndex).zip(reports.iter().map(Option::as_ref))
 }
 
-/// Runs each node's own rule with the client's beacon nodes on the wrong side.
+/// Returns the risk that `client` poses, if any. Simulates each node's checkpoint election with that client's beacon nodes on an invalid
+/// fork.
 fn risk(
     reports: &[Option<BeaconReport>],
     threshold: usize,

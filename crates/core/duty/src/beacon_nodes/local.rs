@@ -1,4 +1,5 @@
-//! A node's own beacon nodes, compared with each other: which checkpoints they confirm, whose heads are followed, and whom to ask first.
+//! Compares a node's local beacon nodes with each other, to decide which checkpoints they confirm, which head to follow, and which beacon
+//! node to query first.
 
 use eth::{AttestationData, Checkpoint, Epoch, Root, Slot};
 use qbft::Time;
@@ -11,55 +12,55 @@ use super::report::{BeaconReport, BeaconRules, Checkpoints, EndpointReport, Role
 use crate::window::Window;
 use crate::{BeaconNodeId, Head};
 
-/// A beacon node is behind when it lacks so many slots. One block may always be on its way.
+/// A beacon node counts as behind if its head lags by this many slots. A lag of one is normal while a block propagates.
 const BEHIND_SLOTS: u64 = 2;
 
-/// Without a peer to compare with, a head is behind the clock after so many epochs. Until then the chain may just lack blocks.
+/// If there is no peer to compare with, a head counts as behind once it is this many epochs old. A shorter gap may just be empty slots.
 const BEHIND_CLOCK_EPOCHS: u64 = 2;
 
-/// How far the clock of a beacon node may be ahead, as the gossip rules allow it between any two.
+/// How far a beacon node's clock may be ahead of this node's. This is the clock disparity that the gossip rules allow.
 const CLOCK_DISPARITY_MS: i64 = 500;
 
-/// A beacon node is asked after others if it takes twice as long as the quickest, and this much more.
+/// A beacon node is ranked as slow if its latency exceeds twice the fastest one's by this margin.
 const SLOW_NS: i64 = 200_000_000;
 
-/// The order in which beacon nodes get the requests whose receiver the engine does not name.
+/// The order in which to try the beacon nodes for a request that the engine does not address to a specific one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranking {
-    /// Those that are asked, the best first.
+    /// The beacon nodes to query first, best first.
     pub preferred: Vec<BeaconNodeId>,
-    /// Those that are asked only when all preferred ones have failed, the best first. That a preferred one does not know a block is no
+    /// The beacon nodes to query only after all preferred ones have failed, best first. A response that a block is unknown is not a
     /// failure.
     pub reserve: Vec<BeaconNodeId>,
-    /// Those of the reserve that are on another fork. They get submissions, and no request about the chain.
+    /// The beacon nodes in `reserve` that are on another fork. They receive submissions, but no queries about the chain.
     pub contradicted: Vec<BeaconNodeId>,
-    /// Whether spares are listened to and polled like the others.
+    /// Whether spare beacon nodes should be subscribed to and polled like the others.
     pub needs_spares: bool,
 }
 
-/// What only the node itself knows of one of its beacon nodes.
+/// The state of a local beacon node, including details that are not shared with peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndpointDetail {
-    /// What peers are told of it.
+    /// The part that is reported to peers.
     pub report: EndpointReport,
-    /// The slot of its head.
+    /// The beacon node's head slot.
     pub head_slot: Option<Slot>,
-    /// How many slots that is behind the best head, here or at the peers.
+    /// How many slots the head lags behind the best head of the local beacon nodes or the peers.
     pub slots_behind: u64,
-    /// How long its attestation data takes, in nanoseconds.
+    /// The latency of attestation data requests, in nanoseconds.
     pub latency_ns: Option<i64>,
 }
 
-/// How a target that the beacon nodes have not named in their attestation data stands to their chain.
+/// How an attestation target relates to the local beacon nodes' chain, if it differs from the target in their attestation data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OtherTarget {
-    /// They would name it now.
+    /// The beacon nodes would return this target if they were queried now.
     Present,
-    /// They would have named it before they had the epoch's first block.
+    /// The beacon nodes would have returned this target before they received the epoch's first block.
     Previous,
 }
 
-/// A node's beacon nodes.
+/// Tracks the health, heads and checkpoints of this node's beacon nodes, so that one faulty beacon node can be outvoted.
 #[derive(Debug)]
 pub(crate) struct LocalBeaconNodes {
     endpoints: Vec<Endpoint>,
@@ -100,7 +101,7 @@ impl LocalBeaconNodes {
         self.endpoints.get(usize::from(id.0))
     }
 
-    /// Changes what is known of a beacon node, and notes which heads turn out to be shared.
+    /// Applies `change` to a beacon node's state, then records which beacon nodes have also seen each other's heads.
     fn update(&mut self, id: BeaconNodeId, change: impl FnOnce(&mut Endpoint, &Window)) {
         let Some(endpoint) = self.endpoints.get_mut(usize::from(id.0)) else { return };
         change(endpoint, &self.window);
@@ -119,7 +120,8 @@ impl LocalBeaconNodes {
         self.update(id, |endpoint, _| endpoint.note_status(status, now));
     }
 
-    /// Some beacon nodes name their execution client only while it answers, so a known name is kept.
+    /// Records which clients a beacon node runs. A known client is kept if the update omits it, because some beacon nodes report their
+    /// execution client only while it is responding.
     pub(crate) fn note_clients(&mut self, id: BeaconNodeId, clients: Clients) {
         self.update(id, |endpoint, _| endpoint.clients = clients.or(endpoint.clients));
     }
@@ -128,7 +130,7 @@ impl LocalBeaconNodes {
         self.update(id, |endpoint, _| endpoint.note_request(slot, now));
     }
 
-    /// Takes the attestation data of a beacon node, or its failure to give verified data.
+    /// Records a beacon node's attestation data, or `None` if it failed to return verified data.
     pub(crate) fn note_vote(
         &mut self,
         id: BeaconNodeId,
@@ -143,7 +145,7 @@ impl LocalBeaconNodes {
         self.get(id).is_some_and(|endpoint| endpoint.may_lack_verdict_on(block))
     }
 
-    /// Takes a head event. True if the node follows this head from now on.
+    /// Records a head event. Returns true if this node now follows that head.
     pub(crate) fn note_head(&mut self, id: BeaconNodeId, head: Head, now: Time) -> bool {
         let is_alone = self.len() <= 1;
         let is_early = head.slot > self.window.slot_at(now.plus_ms(CLOCK_DISPARITY_MS));
@@ -158,7 +160,8 @@ impl LocalBeaconNodes {
         is_followed
     }
 
-    /// The first beacon node that has a newer block is followed. Among blocks of one slot, that of more beacon nodes is.
+    /// Returns true if `head` should replace the followed head. A newer block wins as soon as one beacon node has it. Within a slot, the
+    /// block that more beacon nodes have wins.
     fn is_better(&self, id: BeaconNodeId, head: &Head) -> bool {
         let may_verify =
             |other: &Endpoint| other.is_sound() && other.head().is_some_and(|own| own.root != head.root);
@@ -177,15 +180,15 @@ impl LocalBeaconNodes {
         support(present.root) == 0 || rank(head) > rank(&present)
     }
 
-    /// Whether the beacon node's heads count. One that is in doubt is believed only for want of a better one, and one that the others
-    /// contradict not even then: beside its heads, those on a chain with few blocks would look behind for good.
+    /// Whether the beacon node's heads are trusted. A suspect beacon node is trusted only if no other is healthy. One that the others
+    /// contradict is never trusted, because its heads would make those on a chain with few blocks look permanently behind.
     pub(crate) fn is_believed(&self, id: BeaconNodeId) -> bool {
         self.get(id).filter(|endpoint| endpoint.is_suspect()).is_none_or(|suspect| {
             suspect.steady.seen != Condition::OtherFork && !self.others(id).any(Endpoint::is_sound)
         })
     }
 
-    /// The head that the beacon node has announced last.
+    /// Returns the beacon node's most recently announced head.
     pub(crate) fn head(&self, id: BeaconNodeId) -> Option<&Head> {
         self.get(id)?.head()
     }
@@ -195,7 +198,8 @@ impl LocalBeaconNodes {
         self.endpoints.iter().find_map(|endpoint| endpoint.announced(block)).map(|head| head.slot)
     }
 
-    /// The slot of the beacon node's head. What it says of itself counts only if its attestation data names a block that nobody announced.
+    /// Returns the beacon node's head slot. Its self-reported sync status is used only if its attestation data does not point to an
+    /// announced block.
     pub(crate) fn head_slot(&self, id: BeaconNodeId) -> Option<Slot> {
         let endpoint = self.get(id)?;
         let served = match endpoint.latest_vote() {
@@ -205,14 +209,15 @@ impl LocalBeaconNodes {
         endpoint.head().map(|head| head.slot).max(served.or(endpoint.status.map(|status| status.head_slot)))
     }
 
-    /// The newest head that any beacon node has stated when last asked for its sync status. After a restart it can be older than
-    /// the last head event.
+    /// Returns the highest head slot in the beacon nodes' latest sync statuses. After a restart, this can be older than the last head
+    /// event.
     pub(crate) fn stated_head_slot(&self) -> Option<Slot> {
         let responding = self.endpoints.iter().filter(|endpoint| !endpoint.has_no_status);
         responding.filter_map(|endpoint| Some(endpoint.status?.head_slot)).max()
     }
 
-    /// Whether the beacon node has a block as new as the followed head, or sends no events that could tell.
+    /// Whether the beacon node's head is at least as new as the followed head. A healthy beacon node that sends no head events is assumed
+    /// to be current.
     pub(crate) fn is_current(&self, id: BeaconNodeId) -> bool {
         let Some((_, followed)) = self.followed else { return true };
         let sends_no_events = self.head(id).is_none() && self.get(id).is_some_and(Endpoint::is_sound);
@@ -223,7 +228,7 @@ impl LocalBeaconNodes {
         self.get(id).is_some_and(|endpoint| endpoint.is_responsive(now, &self.window))
     }
 
-    /// Whether no beacon node in use was healthy at the last look, so that this node may not see what the chain has.
+    /// Whether no beacon node in use was healthy at the last review, in which case this node's view of the chain may be incomplete.
     pub(crate) fn are_all_unhealthy(&self) -> bool {
         let is_well = |endpoint: &Endpoint| {
             endpoint.steady.seen == Condition::Healthy && endpoint.steady.condition != Condition::Idle
@@ -235,7 +240,7 @@ impl LocalBeaconNodes {
         self.get(id).is_some_and(|endpoint| endpoint.steady.condition == Condition::Idle)
     }
 
-    /// The beacon nodes whose checkpoints are to be requested, because they have not been asked in this slot.
+    /// Returns the beacon nodes whose checkpoints still have to be requested in this slot.
     pub(crate) fn unqueried(&self, slot: Slot, now: Time) -> Vec<BeaconNodeId> {
         let has_other = self.ids().any(|id| !self.is_idle(id) && self.is_responsive(id, now));
         let is_due = |(id, endpoint): &(BeaconNodeId, &Endpoint)| {
@@ -264,7 +269,7 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Whether the beacon node has a recent block that another one has passed by.
+    /// Whether the beacon node has a recent block that another beacon node has skipped.
     fn has_own_branch(&self, id: BeaconNodeId, now: Time) -> bool {
         self.is_apart(id, false, now)
     }
@@ -286,8 +291,9 @@ impl LocalBeaconNodes {
         elect(&self.checkpoint_ballots(epoch, now), self.rules.quorum)
     }
 
-    /// What the beacon nodes' verified heads say of checkpoints that are not the confirmed ones. The same beacon nodes decide as for
-    /// those, so one that has verified an invalid block is outvoted here too. The source must be the confirmed one.
+    /// Classifies checkpoints that differ from the confirmed ones, using the beacon nodes' verified heads. Returns `None` unless the source
+    /// is the confirmed one. The same election applies as for confirming checkpoints, so a beacon node that has verified an invalid block
+    /// is outvoted here too.
     pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
         let epoch = checkpoints.target.epoch;
         if self.confirmed(epoch, now)?.source != checkpoints.source {
@@ -303,7 +309,7 @@ impl LocalBeaconNodes {
         None
     }
 
-    /// Whether the beacon nodes would name another target than this one now.
+    /// Whether the beacon nodes would now return a different target than `target`.
     pub(crate) fn is_outdated(&self, target: Checkpoint, now: Time) -> bool {
         let present = |endpoint: &Endpoint| endpoint.present_checkpoints(target.epoch, &self.window);
         self.is_elected(target.epoch, now, |endpoint| {
@@ -311,45 +317,46 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Whether the beacon nodes that decide on the epoch's checkpoints say so.
+    /// Whether `holds` wins an election among the beacon nodes that vote on the epoch's checkpoints.
     fn is_elected(&self, epoch: Epoch, now: Time, holds: impl Fn(&Endpoint) -> bool) -> bool {
         let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
         let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
         elect(&ballots, self.rules.quorum) == Some(true)
     }
 
-    /// Whether no beacon node answers, and none has to.
+    /// Returns true if no beacon node is responding and no beacon node quorum is configured.
     pub(crate) fn has_no_opinion(&self, epoch: Epoch, now: Time) -> bool {
         self.rules.quorum.is_none() && self.checkpoint_ballots(epoch, now).is_empty()
     }
 
-    /// Whether the beacon node has stopped at a block that another one has had too, and has built on since. A single block of its own
-    /// shows that it follows a fork instead.
+    /// Whether the beacon node is stuck at a block that another beacon node also had and has since built on. If it has even one block of
+    /// its own, it is on a fork rather than stalled.
     fn is_stalled(&self, id: BeaconNodeId, endpoint: &Endpoint) -> bool {
         let Some((slot, tip)) = self.head_slot(id).zip(endpoint.tip) else { return false };
         let mut sharers = self.all().filter(|(other, _)| tip.is_shared_with(*other));
         sharers.any(|(_, other)| !other.is_unreliable() && other.heads_after(slot) as u64 >= BEHIND_SLOTS)
     }
 
-    /// Whether the beacon node lacks the latest blocks of another one, and has shown none of its own.
+    /// Whether the beacon node is missing another beacon node's latest blocks, without having a branch of its own.
     fn is_trailing(&self, id: BeaconNodeId, now: Time) -> bool {
         let reliable = self.all().filter(|(_, other)| !other.is_unreliable());
         let newest = reliable.filter_map(|(other, _)| self.head_slot(other)).max();
         lag(self.head_slot(id), newest) >= BEHIND_SLOTS && !self.has_own_branch(id, now)
     }
 
-    /// The slot of the newest head among the beacon nodes that are believed.
+    /// Returns the highest head slot among the trusted beacon nodes.
     fn best_slot(&self, now: Time) -> Option<Slot> {
         let believed = self.ids().filter(|id| self.is_believed(*id));
         believed.filter_map(|id| self.head_slot(id)).filter(|slot| *slot <= self.window.slot_at(now)).max()
     }
 
-    /// Whether all beacon nodes lack blocks that peers have had for some time. `of_peers` is a slot that their heads have reached.
+    /// Whether all local beacon nodes are missing blocks that peers have had for some time. `of_peers` is a slot that the peers' heads have
+    /// reached.
     pub(crate) fn are_behind(&self, of_peers: Option<Slot>, now: Time) -> bool {
         lag(self.best_slot(now), of_peers) >= BEHIND_SLOTS
     }
 
-    /// The slot that a head should have reached. `of_peers` is one that an honest peer has reached.
+    /// Returns the slot that a healthy beacon node's head should have reached. `of_peers` is a slot that an honest peer's head has reached.
     fn expected_slot(&self, of_peers: Option<Slot>, now: Time) -> Option<Slot> {
         let best = self.best_slot(now);
         let present = self.window.slot_at(now);
@@ -361,7 +368,7 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// Judges each beacon node by what has been seen of it, once a slot. Returns those whose condition has changed.
+    /// Reassesses each beacon node's condition from the latest observations, and returns the conditions that changed. Called once per slot.
     pub(crate) fn review(&mut self, of_peers: Option<Slot>, now: Time) -> Vec<(BeaconNodeId, Condition)> {
         let before: Vec<Condition> =
             self.endpoints.iter().map(|endpoint| endpoint.steady.condition).collect();
@@ -388,15 +395,15 @@ impl LocalBeaconNodes {
         conditions.zip(before).filter(|((_, now), before)| now != before).map(|(change, _)| change).collect()
     }
 
-    /// Whether the beacon node has announced, beside the slot's block, one that it has not served and that no other one has had. Its
-    /// attestation data alone does not show that, because it names the real block.
+    /// Whether the beacon node has announced a second block for this slot that it has not served and that no other beacon node has seen.
+    /// Its attestation data alone would not reveal this, because the data points to the real block.
     fn has_phantom(&self, id: BeaconNodeId, endpoint: &Endpoint, now: Time) -> bool {
         let mut rivals = endpoint.rival_heads(self.window.slot_at(now));
         rivals.any(|block| !self.others(id).any(|other| other.has_had(block)))
     }
 
-    /// The beacon nodes that the others contradict, in their checkpoints, in a block of their own or in one that they have passed by. One
-    /// that only trails contradicts nobody, and is contradicted by nobody.
+    /// Returns the beacon nodes that the others contradict: those with different checkpoints, with a block that the others skipped, or that
+    /// skipped a block of the others. A beacon node that merely lags neither contradicts nor is contradicted.
     fn contradicted(&self, epoch: Epoch, now: Time) -> Vec<BeaconNodeId> {
         let is_abreast = |id: BeaconNodeId| !self.is_trailing(id, now);
         let of = |endpoint: &Endpoint| endpoint.vote(epoch).map(Checkpoints::from);
@@ -428,7 +435,7 @@ impl LocalBeaconNodes {
         self.all().filter(is_contradicted).map(|(id, _)| id).collect()
     }
 
-    /// Has the spares stand in while too few other beacon nodes are healthy.
+    /// Activates the spare beacon nodes while too few of the others are healthy, and deactivates them afterwards.
     fn call_spares(&mut self) {
         let is_healthy = |endpoint: &&Endpoint| {
             endpoint.role != Role::Spare && endpoint.steady.condition == Condition::Healthy
@@ -442,8 +449,8 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// The beacon nodes in the best condition are preferred, and among them those that have the followed head. One that has recovered is
-    /// on probation only beside a healthy one.
+    /// Ranks the beacon nodes by condition, then by whether they have the followed head. A recently recovered beacon node stays on
+    /// probation only while another one is healthy.
     pub(crate) fn ranking(&self) -> Ranking {
         let quickest = self.endpoints.iter().filter_map(|endpoint| endpoint.latency_ns).min().unwrap_or(0);
         let followed = self.followed.map(|(_, head)| head.root);
@@ -480,7 +487,7 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// What the peers are told.
+    /// Builds the beacon node report that is sent to peers.
     pub(crate) fn report(&self, now: Time) -> BeaconReport {
         let epoch = self.window.spec().epoch_of(self.window.slot_at(now));
         let endpoints = self.all().take(BeaconReport::MOST_ENDPOINTS);
@@ -493,7 +500,7 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// What the operator is shown.
+    /// Returns the state of each beacon node, for display to the operator.
     pub(crate) fn details(&self, of_peers: Option<Slot>, now: Time) -> Vec<EndpointDetail> {
         let expected = self.expected_slot(of_peers, now);
         let detail = |(id, endpoint): (BeaconNodeId, &Endpoint)| EndpointDetail {
@@ -506,7 +513,7 @@ impl LocalBeaconNodes {
     }
 }
 
-/// How many slots the first is before the second; none if one is not known.
+/// Returns how many slots `slot` is behind `newest`, or 0 if either is unknown.
 fn lag(slot: Option<Slot>, newest: Option<Slot>) -> u64 {
     slot.zip(newest).map_or(0, |(slot, newest)| newest.0.saturating_sub(slot.0))
 }

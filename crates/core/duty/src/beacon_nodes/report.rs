@@ -1,18 +1,19 @@
-//! How a node's beacon nodes are set up, and what the node tells its peers of them.
+//! The configuration of a node's beacon nodes, and the report about them that the node sends to its peers.
 
 use eth::{AttestationData, Checkpoint, Slot};
 
 use super::clients::Clients;
 use super::condition::Condition;
 
-/// What the operator has named a beacon node for. A later role has a vote only while no beacon node of an earlier role answers.
+/// The role that the operator has configured for a beacon node, in order of priority. A beacon node votes on checkpoints only while none
+/// with a higher-priority role is responding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// It confirms checkpoints.
+    /// A primary beacon node, which votes to confirm checkpoints.
     Main,
-    /// It is listened to and asked like a main one, but outvotes none.
+    /// Subscribed to and queried like a main beacon node, but never outvotes one.
     Fallback,
-    /// It has a rate limit, and is asked only while no other beacon node will do.
+    /// A rate-limited beacon node, queried only while too few others are usable.
     Spare,
 }
 
@@ -27,27 +28,28 @@ impl Role {
     }
 }
 
-/// A node's beacon nodes, and what it demands of them.
+/// The roles of a node's beacon nodes, and the rules that they must satisfy to confirm checkpoints.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconRules {
-    /// The role of each beacon node, by its [`BeaconNodeId`](crate::BeaconNodeId). With none the engine takes every response as it comes
-    /// and watches no beacon node, which is how recordings that name none were made.
+    /// The role of each beacon node, indexed by [`BeaconNodeId`](crate::BeaconNodeId). If empty, the engine accepts every response as is
+    /// and monitors no beacon node. Recordings that list no beacon nodes were made in this mode.
     pub roles: Vec<Role>,
-    /// How many of them must have the checkpoints in any case, also while others are down.
+    /// The minimum number of beacon nodes that must agree on the checkpoints, even while others are down.
     pub quorum: Option<u8>,
-    /// Whether two different consensus clients and two different execution clients must have the checkpoints, here or at peers.
+    /// Enables the two-client rule: two different consensus clients and two different execution clients, on this node or its peers, must
+    /// agree on the checkpoints.
     pub two_clients: bool,
 }
 
 impl BeaconRules {
-    /// The most beacon nodes of a node.
+    /// The maximum number of beacon nodes per node.
     pub const MOST: usize = 64;
 }
 
 /// The source and the target of an attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoints {
-    /// The justified checkpoint. A validator that has voted for it can never vote with an earlier one.
+    /// The justified checkpoint. Once a validator has attested with this source, it can never attest with an earlier one.
     pub source: Checkpoint,
     /// The checkpoint of the attestation's epoch.
     pub target: Checkpoint,
@@ -59,55 +61,55 @@ impl From<&AttestationData> for Checkpoints {
     }
 }
 
-/// What a beacon node says of itself. Only its admissions are believed.
+/// A beacon node's self-reported sync status. It is trusted only when it reports a problem.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncStatus {
-    /// The slot of its head.
+    /// The beacon node's head slot.
     pub head_slot: Slot,
-    /// Whether it calls itself syncing.
+    /// Whether the beacon node reports that it is syncing.
     pub is_syncing: bool,
     /// Whether its execution client is offline, or has not verified its head.
     pub lacks_execution: bool,
 }
 
-/// What a node tells its peers of its beacon nodes. It names no address. A false report can raise an alarm or satisfy the two-client
-/// rule, and never confirms checkpoints that the receiver's own beacon nodes do not confirm.
+/// The report that a node sends to its peers about its beacon nodes. It contains no addresses. A false report can raise an alarm or satisfy
+/// the two-client rule, but can never confirm checkpoints that the receiver's own beacon nodes do not confirm.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconReport {
-    /// Its first beacon nodes, at most [`BeaconReport::MOST_ENDPOINTS`], in the configured order.
+    /// The sender's beacon nodes in the configured order, truncated to [`BeaconReport::MOST_ENDPOINTS`].
     pub endpoints: Vec<EndpointReport>,
-    /// The checkpoints of the present epoch that its own beacon nodes confirm.
+    /// The current epoch's checkpoints, if the sender's beacon nodes confirm any.
     pub confirmed: Option<Checkpoints>,
-    /// The slot of the newest head that it follows.
+    /// The slot of the newest head that the sender follows.
     pub head_slot: Option<Slot>,
-    /// Its [`BeaconRules::quorum`].
+    /// The sender's [`BeaconRules::quorum`] setting.
     pub quorum: Option<u8>,
-    /// Its [`BeaconRules::two_clients`].
+    /// The sender's [`BeaconRules::two_clients`] setting.
     pub two_clients: bool,
 }
 
 impl BeaconReport {
-    /// The most beacon nodes that a report to a peer names.
+    /// The maximum number of beacon nodes in a report.
     pub const MOST_ENDPOINTS: usize = 16;
 
-    /// Whether both reports have the same checkpoints, of the same weight for a split.
+    /// Whether both reports are equivalent for detecting a chain split: they have the same checkpoints and the same trailing beacon nodes.
     pub(super) fn has_checkpoints_of(&self, other: &BeaconReport) -> bool {
         let of = |endpoint: &EndpointReport| (endpoint.checkpoints, endpoint.is_trailing);
         self.confirmed == other.confirmed && self.endpoints.iter().map(of).eq(other.endpoints.iter().map(of))
     }
 }
 
-/// One beacon node in a report.
+/// The state of one beacon node, as reported to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndpointReport {
-    /// Its role.
+    /// The beacon node's configured role.
     pub role: Role,
-    /// Its clients.
+    /// The consensus and execution clients that it runs.
     pub clients: Clients,
-    /// Its condition.
+    /// The beacon node's health, as assessed by the sender.
     pub condition: Condition,
-    /// Its checkpoints of the present epoch.
+    /// The beacon node's checkpoints for the current epoch.
     pub checkpoints: Option<Checkpoints>,
-    /// Whether it only lacks the latest blocks, so that other checkpoints do not show a split.
+    /// True if the beacon node is merely missing the latest blocks, so differing checkpoints do not indicate a chain split.
     pub is_trailing: bool,
 }

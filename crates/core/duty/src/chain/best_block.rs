@@ -2,10 +2,11 @@
 
 use eth::Root;
 
-/// No block has paid a tenth of this: 10,000 ETH. A greater value is a wrong unit or an overflow.
+/// A claimed block value of 10,000 ETH or more is treated as a wrong unit or an overflow. No block has ever paid a tenth of that.
 const ABSURD_GWEI: u64 = 10_000_000_000_000;
 
-/// Payloads that execution clients build from the same public transactions do not differ by this factor. Bids of builders can.
+/// A locally built block's claimed value is ignored if it exceeds the next best by this factor. Payloads built from the same public mempool
+/// never differ that much, though builder bids can.
 const INCREDIBLE_FACTOR: u64 = 1_000;
 
 /// A valid block, with the value that its beacon node claims for it.
@@ -25,11 +26,11 @@ impl Candidate {
     }
 }
 
-/// The position of the most valuable block among those on the most common parent. The candidates are in the order of their beacon nodes'
-/// ranks. Among equally common parents the followed `head` wins, and any other tie goes to the first. A block that keeps its parent's
-/// payload beats any that does not, because the chain would orphan the other.
+/// Returns the index of the most valuable block among those with the most common parent. `candidates` must be in beacon node rank order.
+/// Among equally common parents, the followed `head` wins; any other tie goes to the first candidate. A block that builds on its parent's
+/// payload beats any that does not, because the chain would orphan the latter.
 ///
-/// Nobody can check a claimed value before the block is executed. So it only orders blocks that are all fit to be proposed.
+/// A claimed value cannot be verified before the block is executed, so it is only used to order blocks that are all safe to propose.
 pub(crate) fn best_block(candidates: &[Candidate], head: Option<Root>) -> Option<usize> {
     let on = |parent: Root| candidates.iter().enumerate().filter(move |(_, block)| block.parent == parent);
     let parents = candidates.iter().rev().map(|block| block.parent);

@@ -1,4 +1,4 @@
-//! Finds out from block headers whether the beacon node knows a block, and where the block stands in its chain.
+//! Uses block headers to determine whether the beacon node knows a block, and where that block is in its chain.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -6,14 +6,14 @@ use eth::{Root, Slot, Spec};
 
 use crate::{BlockPosition, BlockStatus, Duty, DutyKind};
 
-/// What a beacon node reports of a block.
+/// The parts of a beacon node's block header response that the block check needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockHeader {
-    /// The block.
+    /// The block root.
     pub root: Root,
-    /// Its slot.
+    /// The block's slot.
     pub slot: Slot,
-    /// Its parent.
+    /// The root of the parent block.
     pub parent_root: Root,
     /// Whether the execution client has not verified its payload yet.
     pub is_optimistic: bool,
@@ -30,10 +30,10 @@ pub enum HeaderQuery {
     Head,
 }
 
-/// Carries out an [`Output::CheckBlock`](crate::Output::CheckBlock), one header at a time.
+/// Executes an [`Output::CheckBlock`](crate::Output::CheckBlock), one header request at a time.
 ///
-/// Request the header that [`query`](BlockCheck::query) names and pass it to [`on_header`](BlockCheck::on_header), until that returns the
-/// result. The check ends after at most two requests for each slot of an epoch, whatever the beacon node answers.
+/// Request the header given by [`query`](BlockCheck::query) and pass it to [`on_header`](BlockCheck::on_header), until that returns the
+/// result. Whatever the beacon node returns, the check ends after at most two requests per slot of an epoch.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockCheck {
     duty: Duty,
@@ -55,14 +55,14 @@ enum Stage {
     Parent(BlockHeader),
     /// Requests the head, which may be a later block than the one that a leader builds on.
     Head,
-    /// Requests the parent of such a head.
+    /// Requests the parent of a head that is later than the checked block.
     BeforeHead(Root),
 }
 
 type Progress = ControlFlow<(BlockStatus, BlockPosition), BlockCheck>;
 
 impl BlockCheck {
-    /// Begins to check a block that a value of the duty attests to or builds on.
+    /// Starts checking the block that a proposed value for `duty` attests to or builds on.
     pub fn new(duty: Duty, block: Root, spec: &Spec) -> BlockCheck {
         let first_slot = spec.first_slot(spec.epoch_of(duty.slot));
         BlockCheck { duty, first_slot, slot: duty.slot, stage: Stage::Block(block) }
@@ -78,7 +78,7 @@ impl BlockCheck {
         }
     }
 
-    /// Takes the requested header: `None` if there is no such block or the request failed.
+    /// Advances the check with the requested header. Pass `None` if there is no such block or the request failed.
     pub fn on_header(self, header: Option<BlockHeader>) -> Progress {
         match self.stage {
             Stage::Block(_) => match header.filter(|block| block.slot <= self.duty.slot) {

@@ -1,4 +1,4 @@
-//! When aggregating begins: as soon as a validator is known to be selected.
+//! Starts aggregation duties as soon as a validator is known to be selected as an aggregator.
 
 use eth::Slot;
 
@@ -8,12 +8,12 @@ use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
 use crate::{Assignment, Content, Duty, DutyKind, Output};
 
-/// How long after the start of aggregating a response is still exchanged for a more complete one. A second request to a slower beacon
-/// node would outlast the first round, and so delay the validators that the response has.
+/// How long after aggregation starts a beacon node's response may still be replaced by one that covers more aggregators. Any later, a
+/// second request to a slow beacon node would outlast the first round, and delay the validators that are already covered.
 const COMPLETING_MS: i64 = 400;
 
 impl Engine {
-    /// Begins to aggregate, or waits until a validator is known to be selected.
+    /// Starts an aggregation duty, or defers it until a validator is known to be selected.
     pub(super) fn begin_aggregating(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let proving = kinds::proving(duty);
         self.expect_assignments(proving, self.assignments(proving), out);
@@ -28,8 +28,8 @@ impl Engine {
         }
     }
 
-    /// Joins an instance that a peer has begun: the peer knows of a selected validator or of a block for a payload attestation, and the
-    /// cluster needs this node's vote. A restarted node may have lost its own partial selection proofs.
+    /// Joins a consensus instance that a peer has started. The peer knows of a selected aggregator, or of a block for a payload
+    /// attestation, and the cluster needs this node's vote. This node may have lost its own partial selection proofs in a restart.
     pub(super) fn join_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.awaits_selection(duty) || self.awaits_block(duty) {
             self.begin_agreement(duty, out);
@@ -46,7 +46,7 @@ impl Engine {
         self.duties.get(&duty).is_some_and(awaits)
     }
 
-    /// Begins or continues to aggregate after selection proofs were completed.
+    /// Starts or resumes aggregation after selection proofs were completed.
     pub(super) fn aggregate_after_selection(&mut self, proving: Duty, out: &mut Vec<Output>) {
         let duty = kinds::aggregating(proving);
         if self.assignments(duty).is_empty() {
@@ -61,15 +61,15 @@ impl Engine {
         }
     }
 
-    /// Remembers for which aggregators the beacon node is being asked.
+    /// Records which aggregators the current beacon node request covers.
     pub(super) fn note_aggregation_request(&mut self, duty: Duty) {
         if matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) {
             self.agreement(duty).own.requested = steps(duty.kind).fetch(self.view(), duty.slot);
         }
     }
 
-    /// Whether more aggregators have become known during the request that has just ended, and there is time to ask again. The selection
-    /// proofs that Teku's client sends at the last moment are completed in several batches.
+    /// Whether more aggregators became known during the request that just ended, and there is time for another request. Teku's validator
+    /// client sends its selection proofs at the last moment, so they complete in several batches.
     pub(super) fn has_missed_aggregators(&self, duty: Duty) -> bool {
         let Some(agreement) = self.duties.agreement(&duty) else { return false };
         let (Some(requested), Some(started)) = (&agreement.own.requested, agreement.started) else {
@@ -81,7 +81,8 @@ impl Engine {
         steps(duty.kind).fetch(self.view(), duty.slot).is_some_and(|wanted| wanted != *requested)
     }
 
-    /// Takes the response that lacked some aggregators, because no better one has come. Returns whether there was one.
+    /// Falls back on an earlier beacon node response that was missing some aggregators, because no better one arrived. Returns false if
+    /// there is none.
     pub(super) fn fall_back_on_incomplete_value(&mut self, duty: Duty, out: &mut Vec<Output>) -> bool {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return false };
         let Some((value, info)) = agreement.own.incomplete.take() else { return false };
@@ -89,8 +90,9 @@ impl Engine {
         true
     }
 
-    /// Subscribes the beacon nodes to the attestations that these seats aggregate in these slots. Some validator clients subscribe before
-    /// they know the selected validators, and some beacon nodes collect attestations only for subscribed aggregators.
+    /// Subscribes the beacon nodes to the attestations that the matching assignments aggregate in these slots. Some validator clients
+    /// subscribe before they know which validators are selected, and some beacon nodes collect attestations only for subscribed
+    /// aggregators.
     pub(super) fn subscribe_aggregators(
         &self,
         slots: impl IntoIterator<Item = Slot>,
@@ -113,7 +115,7 @@ impl Engine {
         }
     }
 
-    /// Continues to aggregate once the attestation data is decided, or once sync committee messages are complete.
+    /// Resumes aggregation once the attestation data is decided, or once the sync committee messages are complete.
     pub(super) fn resume_aggregating(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.is_agreeing(duty) {
             self.fetch_own_value(duty, out);
@@ -130,7 +132,7 @@ impl Engine {
         self.duties.get(&duty)?.decision()
     }
 
-    /// What this node may sign of the decision; none before there is one.
+    /// Returns which parts of the decided value this node may sign, or `None` before the decision.
     pub(super) fn permit_status(&self, duty: Duty) -> Option<&PermitStatus> {
         self.duties.get(&duty)?.permit()
     }

@@ -1,4 +1,4 @@
-//! Agreement: consensus messages, the check of proposed values, and decisions.
+//! Drives each duty's consensus instance: handles consensus messages, validates proposed values, and acts on decisions.
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -56,7 +56,8 @@ impl Engine {
         }
     }
 
-    /// Keeps the values that came with a message, and notes those that did not. False if the message does not count without them.
+    /// Stores the values attached to a consensus message, and records which ones are missing. Returns false if the message must be ignored
+    /// without them.
     fn keep_values(
         &mut self,
         duty: Duty,
@@ -77,7 +78,7 @@ impl Engine {
         Ok(true)
     }
 
-    /// Continues a duty that was decided without its value, if this is the value.
+    /// Resumes a duty that was decided by hash alone, if `value` is the missing decided value.
     pub(super) fn supply_decided_value(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
         let Some(&DutyState { phase: Phase::DecidedWithoutValue { round, leader }, .. }) =
             self.duties.get(&duty)
@@ -92,7 +93,7 @@ impl Engine {
         }
     }
 
-    /// Steps the duty's consensus instance and carries out its outputs.
+    /// Steps the duty's consensus instance and executes its outputs.
     pub(super) fn step_consensus(&mut self, duty: Duty, input: qbft::Input, out: &mut Vec<Output>) {
         // The duty is over, and the sweep will drop it. If the process was suspended, stepping the instance would send a
         // ROUND_CHANGE for every round that it has missed.
@@ -114,7 +115,8 @@ impl Engine {
         self.plan_proposal_request(duty);
     }
 
-    /// Requests the value of the current proposal if it is missing. In round 1 a node that votes for its own value has no use for another.
+    /// Schedules a request for the current proposal's value if it is missing. Skipped in round 1 if the node votes for its own value, since
+    /// it needs no other.
     fn plan_proposal_request(&mut self, duty: Duty) {
         let is_leaderless = duty.kind.is_leaderless_at_first() && self.is_fast();
         let agreement = self.agreement(duty);
@@ -127,7 +129,7 @@ impl Engine {
         }
     }
 
-    /// Proposes this node's value if it leads the round. Not earlier, because the value may still change.
+    /// Proposes this node's value if it leads the current round. It does not propose earlier, because the value may still change.
     pub(super) fn propose_if_leader(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let leads = |agreement: &Agreement| {
             agreement.leader() == self.config.me
@@ -190,7 +192,7 @@ impl Engine {
         }
     }
 
-    /// Checks every proposed value of the duty that is neither accepted nor refused for good.
+    /// Validates each of the duty's proposed values that is neither accepted nor permanently rejected.
     pub(super) fn validate_open_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         if agreement.decided.is_some() || agreement.role == Role::Observer {
@@ -249,7 +251,7 @@ impl Engine {
         }
     }
 
-    /// Asks the ledger whether the value is slashable, so that this node sends no PREPARE for a value that it could not sign.
+    /// Checks the value against the ledger, so that this node never sends a PREPARE for a value that would be slashable to sign.
     fn consult_ledger(&mut self, duty: Duty, value: Hash, out: &mut Vec<Output>) {
         let Some(content) = self.content(duty, &value) else { return };
         let request = permit::request(duty, content, self.window.spec());
@@ -267,7 +269,7 @@ impl Engine {
         }
     }
 
-    /// Refuses the value for that reason. `rejection` is set if the reason comes from the ledger.
+    /// Rejects a proposed value. `rejection` is set if the reason comes from the ledger.
     fn refuse_value(
         &mut self,
         duty: Duty,
@@ -361,7 +363,7 @@ impl Engine {
         self.plan_value_request(duty, value);
     }
 
-    /// Who has led a decided block. `None` if this node has not seen its proposal.
+    /// Returns which node proposed the decided block, and whose turn it was. `None` if this node has not seen the proposal.
     fn lead_of(&self, duty: Duty, value: Hash) -> Option<Lead> {
         let agreement = self.duties.agreement(&duty)?;
         let leader = agreement.values.proposer(&value)?;
@@ -376,13 +378,13 @@ impl Engine {
         self.check_without_beacon_node(duty, content) == Err(Reason::WrongFeeRecipient)
     }
 
-    /// The checks of a value that need no beacon node.
+    /// Runs the checks on a value that do not need a beacon node.
     pub(super) fn check_without_beacon_node(&self, duty: Duty, content: &Content) -> Result<(), Reason> {
         let Config { takes_builders, validators, .. } = &self.config;
         validation::decision(content, duty, self.window.spec(), *takes_builders, validators)
     }
 
-    /// Checks the decided value for the last time, requests its permit, and continues the duties that build on it.
+    /// Runs a final check on the decided value, requests its permit, and resumes the duties that depend on it.
     fn act_on_decision(&mut self, duty: Duty, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
         self.duties.state(duty).phase = Phase::Decided(PermitStatus::NotRequested);
         let Some(content) = self.decision(duty) else { return };
@@ -427,7 +429,7 @@ impl Engine {
         self.greet_peer(peer, out);
         self.query_watermarks(peer, out);
         let recent = self.window.slot_at(self.now).0.saturating_sub(1);
-        // After a long pause, duties that are over have not been dropped yet.
+        // If the process was suspended for long, expired duties have not been swept yet.
         let is_alive = |(duty, state): &(&Duty, &DutyState)| {
             state.agreement.is_some() && self.window.began(self.now) < self.window.deadline(**duty)
         };

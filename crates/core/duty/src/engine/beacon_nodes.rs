@@ -1,4 +1,4 @@
-//! Watches the beacon nodes: takes what they report, requests their checkpoints in each slot, and exchanges reports with the peers.
+//! Monitors the beacon nodes: handles their events, polls their checkpoints every slot, and exchanges beacon node reports with peers.
 
 use std::sync::Arc;
 
@@ -18,16 +18,16 @@ use crate::state::DutyState;
 use crate::window::Window;
 use crate::{BeaconNodeId, Duty, DutyKind, EngineEvent, Head, Output, PeerMessage, Reason, To, Value};
 
-/// The beacon nodes, and what has been done about them.
+/// The engine's view of the local and the peers' beacon nodes, and the state of their periodic polls and health reviews.
 #[derive(Debug)]
 pub(super) struct BeaconWatch {
     pub(super) local: LocalBeaconNodes,
     pub(super) cluster: ClusterBeaconNodes,
-    /// The first slots in which the checkpoints have not been requested, and the beacon nodes have not been reviewed.
+    /// The next slot in which to poll checkpoints. `next_review` is the equivalent for the health review.
     next_poll: Slot,
     next_review: Slot,
     ranking: Ranking,
-    /// Whether the local beacon nodes have contradicted the last decided source on which they had a say.
+    /// Whether the local beacon nodes contradicted the most recent decided source checkpoint that they had an opinion on.
     pub(super) disputes_source: bool,
     reported_risks: (Vec<ClientRisk>, bool),
 }
@@ -45,7 +45,7 @@ impl BeaconWatch {
         }
     }
 
-    /// Checkpoints are requested when attestations are due, since the slot's block is there by then.
+    /// Returns when to poll checkpoints next. That is when attestations are due, since the slot's block has arrived by then.
     pub(super) fn poll_at(&self, now: Time, window: &Window) -> Option<Time> {
         if self.local.len() == 0 {
             return None;
@@ -54,7 +54,8 @@ impl BeaconWatch {
         Some(window.due(Duty::new(slot, DutyKind::Attester)))
     }
 
-    /// The review comes when the responses and the peers' reports of them have arrived.
+    /// Returns when to review beacon node health next: three quarters into the slot, once the poll responses and the peers' reports have
+    /// arrived.
     pub(super) fn review_at(&self, now: Time, window: &Window) -> Option<Time> {
         if self.local.len() == 0 {
             return None;
@@ -108,7 +109,7 @@ impl Engine {
         self.handle_checkpoints_change(out);
     }
 
-    /// Acts on the attestation data of a beacon node, or on its failure to give any.
+    /// Re-evaluates everything that depends on the confirmed checkpoints, after a beacon node has returned attestation data or failed to.
     pub(super) fn handle_checkpoints_change(&mut self, out: &mut Vec<Output>) {
         if self.beacon.local.len() == 0 {
             return;
@@ -142,7 +143,7 @@ impl Engine {
         }
     }
 
-    /// Gives a peer that has connected the latest report.
+    /// Sends this node's latest beacon node report to a newly connected peer.
     pub(super) fn send_latest_beacon_report(&self, peer: PeerIndex, out: &mut Vec<Output>) {
         if let Some(Some(report)) = self.beacon.cluster.reports().get(usize::from(self.config.me.0)) {
             self.send_beacon_report(To::Peer(peer), report.clone(), out);
@@ -168,8 +169,8 @@ impl Engine {
         }
     }
 
-    /// Takes back this node's value and its verdicts unless they have the confirmed checkpoints. Otherwise it would prepare them in later
-    /// rounds, and short outages of main beacon nodes at different operators could add up to a quorum.
+    /// Withdraws this node's own value and its acceptance of other values, unless they have the confirmed checkpoints. Otherwise it would
+    /// prepare them in later rounds, and short outages of different operators' main beacon nodes could add up to a quorum.
     fn withdraw_unconfirmed_values(
         &mut self,
         duty: Duty,
@@ -196,9 +197,9 @@ impl Engine {
         }
     }
 
-    /// Whether this node prepares the attestation data although its own has another target, which a late first block of an epoch causes.
-    /// A former target is a wrong vote that earns only the reward for the source. It is taken only from a quorum, since later leaders may
-    /// then be unable to propose anything else.
+    /// Whether this node prepares attestation data whose target differs from its own, as happens when an epoch's first block is late. An
+    /// outdated target is a wrong attestation that earns only the source reward. It is accepted only if a quorum backs it, since later
+    /// leaders may then be unable to propose anything else.
     pub(super) fn tolerates_target(&self, duty: Duty, value: &Value) -> bool {
         let Some(agreement) = self.duties.agreement(&duty) else { return false };
         let Some(data) = value.content.attestation_data() else { return false };
@@ -217,14 +218,15 @@ impl Engine {
             && (!self.config.beacon_nodes.two_clients || self.beacon.cluster.is_diverse(checkpoints))
     }
 
-    /// Whether the peers' heads show that all local beacon nodes lack the latest blocks, as one without gossip does while it calls itself
-    /// synced. This node then leads no round: its block would begin a fork, and its attestation data would name an old head.
+    /// Whether the peers' heads show that all local beacon nodes are missing the latest blocks, as when one has lost gossip but still
+    /// reports that it is synced. This node then leads no round: its block would start a fork, and its attestation data would point to an
+    /// old head.
     pub(super) fn is_behind(&self) -> bool {
         let of_peers = self.beacon.cluster.unavoidable_head_slot(self.config.me, self.slot_at(self.now));
         self.beacon.local.are_behind(of_peers, self.now)
     }
 
-    /// Whether this node has nothing good to propose in the agreement, and so wants its rounds skipped.
+    /// Whether this node has no usable value to propose, and so wants the rounds that it leads to be skipped.
     pub(super) fn cannot_lead(&self, agreement: &Agreement) -> bool {
         agreement.own.has_failed()
             || agreement.own.awaits_postponed_block()
@@ -245,7 +247,7 @@ impl Engine {
         })
     }
 
-    /// The checkpoints that this node proposes and prepares in the slot's epoch.
+    /// Returns the checkpoints that this node may propose and prepare in the slot's epoch, if any are confirmed.
     pub(super) fn confirmed_checkpoints(&mut self, slot: Slot) -> Option<Checkpoints> {
         let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(slot), self.now)?;
         if self.config.beacon_nodes.two_clients {

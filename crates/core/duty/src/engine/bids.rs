@@ -1,11 +1,12 @@
-//! What a node needs to judge the bid in a proposed block: its worth, and the payload that it should build on (Gloas).
+//! Collects what is needed to validate the builder bid in a proposed block: the bid's value, and the payload that it should build on
+//! (Gloas).
 
 use super::Engine;
 use crate::{Content, Duty, HeadPayload, Output};
 
 impl Engine {
-    /// Notes what a block's bid is worth, unless that is known. A block is judged many times, and finding out who has signed a
-    /// promise takes milliseconds.
+    /// Computes and caches the value of a block's bid. A block is validated many times, and determining who signed a bid's promise takes
+    /// milliseconds.
     pub(super) fn appraise_bid(&mut self, duty: Duty, content: &Content) {
         let Content::Proposer { proposal, .. } = content else { return };
         let Some(bid) = proposal.builder_bid() else { return };
@@ -14,7 +15,7 @@ impl Engine {
         agreement.own.bids_gwei.entry(proposal.block_root()).or_insert_with(appraise);
     }
 
-    /// Notes the payload of a beacon node's head, by which a leader's block can be judged before this node has its own.
+    /// Records the payload of a beacon node's head, so that a leader's block can be validated before this node has built its own.
     pub(super) fn note_head_payload(&mut self, duty: Duty, payload: HeadPayload, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         agreement.own.head_payloads.insert(payload.block, payload);

@@ -1,5 +1,5 @@
-//! The copy of a blinded block that does not appear on the chain. A beacon node that has lost its peers still accepts a block, so only the
-//! other nodes can tell. They request the whole block, and one of them publishes it (docs/protocol/fast-protocol.md, rule 2).
+//! Republishes a blinded block that does not appear on chain. A beacon node that has lost its peers still accepts a block, so only the
+//! other nodes can detect the failure. They request the full block, and one of them publishes it (docs/protocol/fast-protocol.md, rule 2).
 
 use std::sync::Arc;
 
@@ -11,15 +11,15 @@ use crate::held_payload::needs_payload;
 use crate::state::PlannedStep;
 use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To};
 
-/// The part of a slot that a signed block gets to reach this node's beacon nodes.
+/// A signed block gets this fraction of a slot (1/n) to reach this node's beacon nodes before a copy is requested.
 const SPREADING_PART: i64 = 12;
 
-/// A block is not requested before this part of its slot has passed. A copy can still be published in time then, and an earlier one would
-/// more often compete with a publication that is under way.
+/// A copy of a block is not requested before this fraction (1/n) of its slot has passed. It can still be published in time then, and an
+/// earlier copy would more often race with a publication in progress.
 const EARLIEST_PART: i64 = 6;
 
 impl Engine {
-    /// Plans when to request the block whose signature is complete, if only another node can publish it.
+    /// Schedules a request for the full block once its signature is complete, if only another node has the payload to publish it.
     pub(super) fn plan_to_request_block(&mut self, duty: Duty) {
         if self.unseen_block(duty).is_some() {
             let after = |time: Time, part: i64| Time(time.0.saturating_add(self.window.slot_ns() / part));
@@ -30,8 +30,8 @@ impl Engine {
         }
     }
 
-    /// Asks all peers, since the leader may have proposed the block of another node. A node without a healthy beacon node does not ask:
-    /// it would neither see the block nor publish it.
+    /// Requests the full block from all peers, since the leader may have proposed another node's block. A node without a healthy beacon
+    /// node skips this: it could neither see the block nor publish it.
     pub(super) fn request_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(root) = self.unseen_block(duty).map(|block| block.block_root()) else { return };
         let state = self.duties.state(duty);
@@ -42,8 +42,8 @@ impl Engine {
         }
     }
 
-    /// Sends one copy of this node's block when f + 1 peers lack it.
-    /// Fewer requests may come from Byzantine peers or from faulty beacon nodes.
+    /// Handles a peer's request for this node's full block, and sends a single copy once f + 1 peers have requested it. Fewer requests may
+    /// come from Byzantine peers or faulty beacon nodes.
     pub(super) fn handle_block_request(
         &mut self,
         from: PeerIndex,
@@ -65,7 +65,7 @@ impl Engine {
         }
     }
 
-    /// Publishes the block that this node has requested, unless it has appeared meanwhile.
+    /// Publishes the full block that this node requested from its peers, unless it has appeared on chain in the meantime.
     pub(super) fn handle_whole_block(
         &mut self,
         from: PeerIndex,
@@ -91,7 +91,7 @@ impl Engine {
         self.publish_signatures(duty, complete.collect(), out);
     }
 
-    /// The decided block, if its signature is complete, this node lacks its payload, and no beacon node has shown it.
+    /// Returns the decided block if its signature is complete, this node does not have its payload, and no beacon node has seen it.
     fn unseen_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
         let state = self.duties.get(&duty)?;
         let block = self.decided_block(duty)?;

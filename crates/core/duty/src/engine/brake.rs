@@ -45,7 +45,7 @@ impl Engine {
         out.push(Output::Event(EngineEvent::Brake(record.open().collect())));
     }
 
-    /// Tells peers of the slashings that this node's operator has not acknowledged, if there are any.
+    /// Notifies peers of any slashings that this node's operator has not acknowledged.
     pub(super) fn report_slashings(&self, to: To, out: &mut Vec<Output>) {
         let report = self.brake.report();
         if self.speaks_fast() && !report.is_empty() {

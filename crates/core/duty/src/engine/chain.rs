@@ -1,4 +1,4 @@
-//! Begins duties, and handles what the beacon node reports: duties, heads, values to propose, and checked blocks.
+//! Starts duties, and handles beacon node responses: epoch duties, heads, values to propose, and block checks.
 
 use eth::{AttestationData, Root, Slot};
 use qbft::Time;
@@ -14,11 +14,11 @@ use crate::{
     FetchInfo, Head, Output, Reason, Value,
 };
 
-/// How long the exchange of priorities waits for late peers, as in Charon. In short slots it waits half of the slot.
+/// How long the priority exchange waits for late peers, as in Charon. Capped at half a slot on chains with short slots.
 const PRIORITIES_TIMEOUT_NS: i64 = 6_000_000_000;
 
-/// How long before the slot of its peers a node with a fast clock may request a block. Lodestar and Nimbus refuse a request that is half
-/// a second early, and Teku then refuses all later requests for that slot too.
+/// How long before the slot starts for its peers a node with a fast clock may request a block. Lodestar and Nimbus reject a request that is
+/// half a second early, and Teku then rejects all later requests for that slot too.
 const EARLY_REQUEST_NS: i64 = 250_000_000;
 
 impl Engine {
@@ -54,7 +54,7 @@ impl Engine {
             let has_outdated_target =
                 self.duties.agreement(&duty).is_some_and(|agreement| self.has_outdated_target(agreement));
             let agreement = self.agreement(duty);
-            // A skipped round is over before this node would have found out by a refusal that its data is out of date.
+            // A skipped round ends before a rejected value could show this node that its data is out of date.
             let is_outdated =
                 |own: AttestationData| own.slot == head.slot && own.beacon_block_root != head.root;
             if has_outdated_target
@@ -74,7 +74,7 @@ impl Engine {
         running
     }
 
-    /// Begins a duty of the schedule.
+    /// Starts a scheduled duty.
     pub(super) fn begin_duty(&mut self, duty: Duty, out: &mut Vec<Output>) {
         match duty.kind {
             DutyKind::BuilderRegistration if self.config.takes_builders => {
@@ -109,7 +109,7 @@ impl Engine {
         Some(Output::Fetch { duty, what, head: self.schedule.head().copied(), source: None })
     }
 
-    /// Begins the exchange of priorities in the last slot of an epoch.
+    /// Starts the priority exchange if `slot` is the last of its epoch.
     pub(super) fn exchange_priorities_if_due(&self, slot: Slot, out: &mut Vec<Output>) {
         let spec = self.window.spec();
         if spec.epoch_of(Slot(slot.0.saturating_add(1))) != spec.epoch_of(slot) {
@@ -118,7 +118,8 @@ impl Engine {
         }
     }
 
-    /// Begins to agree on what the priorities have in common. This duty begins with the result of the exchange, not by the schedule.
+    /// Starts consensus on the nodes' common priorities. This duty is triggered by the result of the priority exchange, not by the
+    /// schedule.
     pub(super) fn handle_exchanged_priorities(&mut self, slot: Slot, value: Value, out: &mut Vec<Output>) {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         if self.window.admits(duty, self.now) {
@@ -127,7 +128,7 @@ impl Engine {
         }
     }
 
-    /// Begins to agree on what to sign.
+    /// Starts consensus on the value to sign for the duty.
     pub(super) fn begin_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         self.start_agreement(duty, out);
         self.fetch_own_value(duty, out);
@@ -146,7 +147,7 @@ impl Engine {
         self.step_consensus(duty, qbft::Input::Start, out);
     }
 
-    /// The seats for which this node would do the duty.
+    /// Returns the assignments for which this node would perform the duty.
     pub(super) fn assignments(&self, duty: Duty) -> Vec<Assignment> {
         steps(duty.kind).assignments(self.view(), duty.slot)
     }
@@ -192,7 +193,8 @@ impl Engine {
         out.push(request);
     }
 
-    /// When to request a block, if the slot has begun only by this node's fast clock. No quorum could decide before that time anyway.
+    /// Returns when to request the block, if the slot has only started according to this node's fast clock. No quorum could decide before
+    /// that time anyway.
     fn postponed_request(&self, duty: Duty) -> Option<Time> {
         if duty.kind != DutyKind::Proposer {
             return None;
@@ -254,7 +256,8 @@ impl Engine {
         self.finish_fetch(duty, source, Some((value, info)), out);
     }
 
-    /// Passes the end of a request on to the inquiry that has made it, or else takes it as this node's value or its lack of one.
+    /// Handles the result of a beacon node request. Passes it to the fan-out that sent the request, if any. Otherwise it becomes this
+    /// node's value, or counts as a failed fetch.
     pub(super) fn finish_fetch(
         &mut self,
         duty: Duty,
@@ -290,7 +293,7 @@ impl Engine {
         }
     }
 
-    /// Plans the next request for the data of a payload attestation.
+    /// Schedules the next poll for payload attestation data.
     fn plan_payload_poll(&mut self, duty: Duty) {
         if let Some(state) = self.duties.get_mut(&duty) {
             let at = chain::next_payload_poll(duty.slot, self.now, &self.window);
@@ -298,7 +301,7 @@ impl Engine {
         }
     }
 
-    /// Makes the value the one that this node proposes, unless it would refuse that value from a peer.
+    /// Adopts the value as this node's proposal, unless this node would reject it from a peer.
     pub(super) fn take_own_value(
         &mut self,
         duty: Duty,
@@ -354,7 +357,7 @@ impl Engine {
         self.validate_open_values(duty, out);
     }
 
-    /// Drops a value of the local beacon node that this node would refuse from a peer, and plans to request another.
+    /// Drops a value from the local beacon node that this node would reject from a peer, and schedules another request.
     fn refuse_own_value(&mut self, duty: Duty, reason: Reason, out: &mut Vec<Output>) {
         let now = self.now;
         let leader = self.config.me;

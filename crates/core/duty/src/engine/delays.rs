@@ -1,4 +1,4 @@
-//! Finds out what delayed a missed duty. The result affects only the reason that is reported.
+//! Determines what delayed a missed duty. The result only affects the reported reason.
 
 use eth::Slot;
 use qbft::{PeerIndex, Time};
@@ -12,8 +12,8 @@ use crate::{Assignment, Duty, DutyKind, PartialSet};
 const SIGNING_PART: i64 = 12;
 
 impl Engine {
-    /// Notes that the duty's permit is requested now, and why it was withheld if the validator client has given up meanwhile. Clients do
-    /// that with the duty's slot at the latest.
+    /// Records when the duty's permit was requested. If the validator client has given up by now, also records why the permit was withheld.
+    /// Clients give up by the end of the duty's slot.
     pub(super) fn note_permit_requested(&mut self, duty: Duty) {
         let state = self.duties.state(duty);
         if self.window.slot_at(self.now) > duty.slot {
@@ -22,13 +22,13 @@ impl Engine {
         self.note_time(duty, |times| &mut times.permit_requested);
     }
 
-    /// Whether this node has turned away the validator client before the permit came. Few clients ask again, so it is not their
-    /// fault if they sign nothing.
+    /// Whether this node rejected the validator client's request before the permit arrived. Few clients retry, so a missing signature is
+    /// then not the client's fault.
     pub fn has_turned_away(&self, duty: Duty) -> bool {
         self.duties.get(&duty).is_some_and(|state| state.turned_away().is_some())
     }
 
-    /// What delayed the duty, for one seat where one is named.
+    /// Returns what delayed the duty, specifically for `assignment` if one is given.
     pub(super) fn delays(&self, duty: Duty, assignment: Option<&Assignment>) -> Delays {
         let Some(state) = self.duties.get(&duty) else { return Delays::default() };
         let sign_from = self.window.deadline(duty).0.saturating_sub(self.window.slot_ns() / SIGNING_PART);
@@ -85,7 +85,7 @@ impl Engine {
         fetched.0 - requested_at.0 >= (deadline.0 - due.0) / 2 && (has_quorum || fetched >= deadline)
     }
 
-    /// Whether the ledger was slow, and left the signer too little time. Signers give up with the duty's slot.
+    /// Whether the ledger was slow and left the signer too little time. Signers give up at the end of the duty's slot.
     fn is_permit_late(&self, duty: Duty, times: Times) -> bool {
         let signing_ns = self.window.slot_ns() / SIGNING_PART;
         let gives_up =
@@ -95,14 +95,14 @@ impl Engine {
         })
     }
 
-    /// Notes that a step of the duty has ended now, unless it has before.
+    /// Records the current time as the end of one of the duty's steps, unless a time is already recorded.
     pub(super) fn note_time(&mut self, duty: Duty, step: impl FnOnce(&mut Times) -> &mut Option<Time>) {
         if let Some(state) = self.duties.get_mut(&duty) {
             step(&mut state.times).get_or_insert(self.now);
         }
     }
 
-    /// Notes who has signed for a duty that is over but not reported yet, so that the peer is not named as absent.
+    /// Records a peer's partial signatures for a duty that has expired but is not yet reported, so that the peer is not listed as absent.
     pub(super) fn note_late_partials(&mut self, from: PeerIndex, set: &PartialSet) {
         if self.now >= self.window.deadline(set.duty)
             && let Some(state) = self.duties.get_mut(&set.duty)

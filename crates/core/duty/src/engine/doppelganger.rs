@@ -13,7 +13,7 @@ use crate::missed::MissCause;
 use crate::{DoppelgangerEnd, Duty, DutyKind, EngineEvent, Marker, Output, Partial, Reason, Verify};
 
 impl Engine {
-    /// Tells the doppelganger check, if there is one, whether the node was restored from a backup.
+    /// Sets whether the node was restored from a backup. This affects only the doppelganger check, if one is running.
     pub fn restored(mut self, is_restored: bool) -> Engine {
         if let Some(check) = &mut self.doppelganger {
             check.is_restored = is_restored;
@@ -26,7 +26,7 @@ impl Engine {
         self.doppelganger.is_some()
     }
 
-    /// The check as the cause of a miss, if it has held back the validator's signature for the duty.
+    /// Returns the doppelganger check as the cause of a missed duty, if the check held back the validator's signature.
     pub(super) fn doppelganger_miss_cause(&self, duty: Duty, key: &GroupKey) -> Option<MissCause<'static>> {
         let ended =
             self.doppelganger_ended.filter(|(slot, _)| duty.slot <= *slot && is_sign_of_life(duty.kind));
@@ -81,8 +81,8 @@ impl Engine {
         }
     }
 
-    /// After a restore, has a peer's partial signature verified. A combination would not tell which key shares have signed: new ones
-    /// combine to the same signature.
+    /// After a restore, submits one of a peer's partial signatures for verification. A combined signature would not show which key shares
+    /// signed, because new shares combine to the same signature.
     pub(super) fn sample_share(
         &mut self,
         peer: PeerIndex,

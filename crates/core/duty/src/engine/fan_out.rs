@@ -1,4 +1,4 @@
-//! Asks the beacon nodes for a duty's attestation data or block, and chooses one response as this node's value.
+//! Fan-out: requests a duty's attestation data or block from several beacon nodes, and chooses one response as this node's value.
 
 use std::cmp::Reverse;
 
@@ -13,30 +13,31 @@ use crate::kinds::steps;
 use crate::validation::{self, Validity};
 use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
 
-/// The pause before a beacon node is asked again for a head that it has announced, and before an open inquiry is looked at again.
+/// The delay before retrying a beacon node that has not served the head that it announced. Also the interval for rechecking an open
+/// fan-out.
 const RETRY_DELAY_MS: i64 = 250;
 
-/// How often a beacon node is asked in quick succession for a head that it announces and does not serve.
+/// The number of quick attempts at a beacon node that has announced a head but does not serve it.
 const QUICK_TRIES: u8 = 3;
 
-/// The pause between further requests for that head, which end when the attestation is due.
+/// The retry interval once `QUICK_TRIES` is used up. Retries stop when the attestation is due.
 const LONG_RETRY_DELAY_MS: i64 = 1_000;
 
-/// How long a beacon node that has a newer head is waited for.
+/// How long to wait for a beacon node that has a newer head than the best response so far.
 const NEWER_HEAD_MS: i64 = 500;
 
-/// How long a beacon node is waited for if the only other response is of one that is behind. After this time without any response the
-/// reserve is asked for a block, and peers are told not to wait for this node's attestation data.
+/// How long to wait for a beacon node if the only other response is from one that is behind. After this long without any response, a block
+/// is requested from the reserve beacon nodes, or peers are notified not to wait for this node's attestation data.
 const LAST_RESORT_MS: i64 = 2_000;
 
-/// How long after the start of the slot the blocks of further beacon nodes are waited for. The rest of a leader's budget is for the
-/// proposal's way to the peers.
+/// How long into the slot to wait for blocks from additional beacon nodes. The rest of a leader's time budget is for sending the proposal
+/// to its peers.
 const BUILDING_MS: i64 = 400;
 
-/// The same if the cluster takes blocks of builders before Gloas, for whose bids MEV-boost waits nearly a second.
+/// Replaces `BUILDING_MS` if the cluster accepts builder blocks before Gloas, because MEV-boost waits nearly a second for bids.
 const BUILDING_WITH_BUILDERS_MS: i64 = 1_000;
 
-/// What an inquiry does next.
+/// The next action of a fan-out to the beacon nodes.
 enum Next {
     Choose(BeaconNodeId),
     Request(Vec<BeaconNodeId>),
@@ -44,7 +45,7 @@ enum Next {
     Fail,
 }
 
-/// How good a beacon node's attestation data is. The fields are compared in their order, and the greatest rank wins.
+/// The rank of a beacon node's attestation data. Fields are compared in declaration order, and the highest rank wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct AttestationRank {
     is_believed: bool,
@@ -56,7 +57,7 @@ struct AttestationRank {
 }
 
 impl Engine {
-    /// Whether an inquiry chooses the duty's value among the responses. Otherwise the first response is the value.
+    /// Whether the duty's value is chosen by a fan-out to the beacon nodes. Otherwise the first response is used.
     pub(super) fn is_inquired(&self, duty: Duty) -> bool {
         match duty.kind {
             DutyKind::Attester => self.beacon.local.len() > 0,
@@ -65,7 +66,8 @@ impl Engine {
         }
     }
 
-    /// Takes the duty's inquiry as far as it can go now. One that has failed still takes a value that has become usable since.
+    /// Advances the duty's fan-out as far as currently possible. A fan-out that has failed still accepts a response that has since become
+    /// usable.
     pub(super) fn advance_fan_out(&mut self, duty: Duty, out: &mut Vec<Output>) {
         loop {
             let confirmed = self.confirmed_checkpoints(duty.slot);
@@ -114,7 +116,7 @@ impl Engine {
             if duty.kind == DutyKind::Attester {
                 self.beacon.local.note_request(source, duty.slot, now);
             }
-            // A request that names no beacon node is pursued until the duty ends, which is right if no other one could answer.
+            // A request without a specific beacon node is retried until the duty ends, which is right if there is no other to try.
             let named = if self.beacon.local.len() > 1 { Some(source) } else { None };
             out.push(Output::Fetch { duty, what, head, source: named });
         }
@@ -130,7 +132,8 @@ impl Engine {
         }
     }
 
-    /// Plans to notice that the only request for the duty's value is overdue. A block's duty ends too soon for that to help.
+    /// Sets a timer to detect when the single request for the duty's value is overdue. Not used for blocks, whose duty ends too soon for it
+    /// to help.
     pub(super) fn watch_request(&mut self, duty: Duty) {
         let overdue_at = self.now.plus_ms(LAST_RESORT_MS);
         let own = &mut self.agreement(duty).own;
@@ -139,7 +142,7 @@ impl Engine {
         }
     }
 
-    /// Tells the peers not to wait for this node's value. The request goes on, and its answer still counts.
+    /// Notifies the peers not to wait for this node's value. The request continues, and its response is still used.
     pub(super) fn note_overdue_request(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         let own = &mut self.agreement(duty).own;
@@ -161,8 +164,9 @@ impl Engine {
         self.take_own_value(duty, value, info, out);
     }
 
-    /// Until the attestation is due only beacon nodes that have announced the slot's block are asked, because the others would name the
-    /// block before it, and in an epoch's first slot another target. Then all are asked, and the newest head wins.
+    /// Returns the next action of an attestation fan-out. Until the attestation is due, only beacon nodes that have announced the slot's
+    /// block are queried. The others would return the previous block, and in an epoch's first slot a different target. After that, all are
+    /// queried and the newest head wins.
     fn next_for_attestation(&self, duty: Duty, fan_out: &FanOut, confirmed: Option<Checkpoints>) -> Next {
         let now = self.now;
         let due = self.window.due(duty);
@@ -240,7 +244,7 @@ impl Engine {
             return false;
         }
         let due = self.window.due(duty);
-        // The last answer before the attestation is due gets one more chance to be replaced.
+        // The last response before the attestation is due gets one more chance to be replaced.
         if request.at < due && self.now >= due.min(request.at.plus_ms(LONG_RETRY_DELAY_MS)) {
             return true;
         }
@@ -248,8 +252,8 @@ impl Engine {
         request.tries < QUICK_TRIES && (has_updates || self.now >= request.at.plus_ms(RETRY_DELAY_MS))
     }
 
-    /// All preferred beacon nodes build. Those that have the followed head are waited for until the time for building is over, and a
-    /// moment longer than the first of them has taken.
+    /// Returns the next action of a block fan-out. All preferred beacon nodes build a block. It waits for those with the followed head
+    /// until the build time is up, and at least briefly after the first of them responds.
     fn next_for_block(&self, duty: Duty, fan_out: &FanOut) -> Next {
         let now = self.now;
         let local = &self.beacon.local;
@@ -283,7 +287,7 @@ impl Engine {
         if let Some(chosen) = choose(&fit).or_else(|| choose(&unfit)) {
             return chosen;
         }
-        // The reserve beacon nodes are asked one at a time, so that a worse beacon node does not win by being quick.
+        // The reserve beacon nodes are queried one at a time, so that a worse beacon node does not win by being quick.
         let mut reserve = unqueried(&ranking.reserve);
         reserve.retain(|id| !ranking.contradicted.contains(id));
         let latest = fan_out.running().map(|(_, requested_at)| requested_at.plus_ms(LAST_RESORT_MS)).max();
@@ -298,7 +302,7 @@ impl Engine {
         }
     }
 
-    /// How long after the start of the slot the blocks of further beacon nodes are waited for.
+    /// Returns how long into the slot to wait for blocks from additional beacon nodes.
     fn building_ms(&self, slot: Slot) -> i64 {
         let fork = self.config.spec.fork_at(self.config.spec.epoch_of(slot));
         if !self.config.takes_builders_in(fork) {
@@ -307,7 +311,7 @@ impl Engine {
         if fork < Fork::Gloas { BUILDING_WITH_BUILDERS_MS } else { BIDS_TIMEOUT_MS }
     }
 
-    /// The block as a candidate, unless this node would refuse it from a peer.
+    /// Converts a beacon node's block into a candidate for proposal, unless this node would reject it from a peer.
     fn block_candidate(&self, duty: Duty, (value, info): &(Value, FetchInfo)) -> Option<Candidate> {
         let Content::Proposer { proposal, .. } = &value.content else { return None };
         let bid_gwei = self.duties.agreement(&duty)?.bid_gwei(proposal);

@@ -1,7 +1,7 @@
-//! Learns a decision from the signatures of peers (docs/decisions/0015-signatures-show-a-decision.md).
+//! Infers a consensus decision from peers' partial signatures (docs/decisions/0015-signatures-show-a-decision.md).
 //!
-//! A Charon node leaves an instance when it has decided: it drops the votes that it has not sent yet, and answers no
-//! ROUND_CHANGE. If another node fails then, this one lacks COMMITs for good, and the cluster lacks its signature.
+//! A Charon node leaves an instance once it has decided: it drops its unsent votes, and no longer responds to ROUND_CHANGE. If another node
+//! then fails, this node would never get enough COMMITs, and the cluster would be missing its signature.
 
 use qbft::Hash;
 
@@ -14,7 +14,7 @@ use crate::{Duty, Output, Value};
 const GRACE_MS: i64 = 250;
 
 impl Engine {
-    /// Plans to look at the signatures of a duty that is not decided here.
+    /// Schedules a check of the peers' partial signatures for a duty that this node has not decided yet.
     pub(super) fn plan_to_follow_peers(&mut self, duty: Duty) {
         if self.duties.get(&duty).is_some_and(|state| state.is_agreeing() && !state.signatures.is_empty()) {
             let at = self.now.plus_ms(GRACE_MS);
@@ -30,8 +30,8 @@ impl Engine {
         }
     }
 
-    /// The value that f + 1 peers have signed in full. One of them is honest, and signs only what it has decided. Their
-    /// signatures need not be valid for that, since each comes from its peer's own connection.
+    /// Returns the value that f + 1 peers have signed in full. One of them is honest, and signs only what it has decided. The signatures
+    /// need not be verified, since each arrived over its peer's own connection.
     fn decided_by_peers(&self, duty: Duty) -> Option<Hash> {
         let state = self.duties.get(&duty)?;
         let agreement = state.agreement.as_deref()?;

@@ -1,7 +1,7 @@
-//! Recognises answers that are older than the head which a beacon node has announced, as from a cache or behind a load balancer.
+//! Detects beacon node responses that are older than the head that it announced, as can happen with a cache or a load balancer.
 //!
-//! Such an answer counts only once the duty cannot wait any more. The inquiry applies this rule to attestation data, and the schedule to
-//! duties. Aggregates and contributions are requested by their root, so they cannot be of another head.
+//! A stale response is used only once the duty cannot wait any longer. The fan-out applies this rule to attestation data, and the schedule
+//! applies it to duties. Aggregates and contributions are requested by root, so they cannot belong to another head.
 
 use eth::{PayloadAttestationData, Root, Slot};
 
@@ -9,7 +9,8 @@ use super::Engine;
 use crate::chain;
 use crate::{BeaconNodeId, Duty};
 
-/// For how long after the start of the slot a block on an old parent is requested again. A beacon node that insists may know better.
+/// How long into the slot a block with a stale parent is requested again. After that it is accepted, since a beacon node that insists on
+/// that parent may be right.
 const OLD_PARENT_TIMEOUT_MS: i64 = 600;
 
 impl Engine {
@@ -24,15 +25,15 @@ impl Engine {
             && self.is_before_head(parent)
     }
 
-    /// Whether the data of a payload attestation names an earlier block, although the slot's block is the head.
+    /// Whether the payload attestation data points to an earlier block, even though the slot's block is the head.
     pub(super) fn is_payload_vote_stale(&self, slot: Slot, data: &PayloadAttestationData) -> bool {
         self.now < chain::payload_attestation_due(slot, &self.window)
             && self.schedule.head().is_some_and(|head| head.slot == slot)
             && self.is_before_head(data.beacon_block_root)
     }
 
-    /// The head for the slot's sync committee messages, if a beacon node has answered `reported`. A newer verified head from a recent event
-    /// is as good as a second answer.
+    /// Returns the head for the slot's sync committee messages, given that a beacon node returned `reported`. A newer verified head from a
+    /// recent event takes precedence, which saves a second request.
     pub(super) fn freshest_head(&self, slot: Slot, reported: Root) -> Root {
         let Some(head) = self.schedule.head() else { return reported };
         let is_recent = head.slot <= slot && slot.0 <= head.slot.0.saturating_add(1);

@@ -1,7 +1,8 @@
 //! The gate: all rules that decide whether this node signs. An attestation or a block passes the gate at three points.
 //!
-//! 1. [`request_permit`](Engine::request_permit): before the ledger is asked to permit the decided value. No other code requests permits.
-//! 2. [`admit_signature`](Engine::admit_signature): when the validator client hands a signature in.
+//! 1. [`request_permit`](Engine::request_permit): before a permit for the decided value is requested from the ledger. No other code
+//!    requests permits.
+//! 2. [`admit_signature`](Engine::admit_signature): when the validator client submits a signature.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 //!
 //! The rollback check, the doppelganger check and the brake collect their evidence in other modules. Only this module acts on it.
@@ -18,7 +19,7 @@ use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
 use crate::{Duty, DutyKind, EngineEvent, Output, Reason, Signed};
 
-/// Whether the engine may ask the slashing ledger for permission to sign a decided attestation or block.
+/// Whether the engine may request a permit from the ledger to sign a decided attestation or block.
 enum RequestVerdict {
     /// The request goes to the ledger, which decides.
     Open,
@@ -29,8 +30,8 @@ enum RequestVerdict {
 }
 
 impl Engine {
-    /// If the gate allows signing, asks the ledger for a permit to sign the decided value. No signature of the value leaves the node before
-    /// the permit is on disk.
+    /// If the gate allows signing, requests a permit from the ledger for the decided value. No signature of the value leaves the node
+    /// before the permit is on disk.
     pub(super) fn request_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
@@ -107,7 +108,7 @@ impl Engine {
     }
 
     /// Returns why this node must not sign a decided attestation yet. Either our beacon nodes contradict the source checkpoint, or they
-    /// have not confirmed it. In the second case, this function asks them for their checkpoints.
+    /// have not confirmed it. In the second case, this function polls their checkpoints.
     ///
     /// A consensus quorum can decide on a source checkpoint that this node never checked. If that quorum also reaches the signing
     /// threshold, it can sign without us, and refusing is useless. So the source is checked only if the threshold is above the quorum.
@@ -121,9 +122,9 @@ impl Engine {
         }
         match local.confirmed(epoch, self.now) {
             Some(confirmed) => self.beacon.disputes_source = confirmed.source != source,
-            // No beacon node answered, and the settings allow signing without an answer. Leave `disputes_source` unchanged.
+            // No beacon node responded, and the settings allow signing without a response. Leave `disputes_source` unchanged.
             None if local.has_no_opinion(epoch, self.now) => {}
-            // The answers so far are not enough to confirm any checkpoints, so the beacon nodes are asked again.
+            // The responses so far are not enough to confirm any checkpoints, so poll the beacon nodes again.
             None => {
                 self.request_checkpoints(duty.slot.min(self.slot_at(self.now)), out);
                 return Some(Reason::CheckpointsUnconfirmed);
@@ -141,7 +142,7 @@ impl Engine {
         }
     }
 
-    /// Handles the ledger's response, which grants or refuses a permit. Then answers the pending requests of the validator client.
+    /// Handles the ledger's response, which grants or refuses a permit. Then responds to the validator client's pending requests.
     pub(super) fn handle_permit_response(
         &mut self,
         duty: Duty,

@@ -1,4 +1,4 @@
-//! Partial signatures: gathered, combined when a threshold is there, published when complete.
+//! Collects partial signatures, combines them once a threshold has arrived, and passes the result on for publication.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,8 +80,8 @@ impl Engine {
         }
     }
 
-    /// The checks that need no cryptography. The share is bound to the connection, so that no peer can displace another's partial
-    /// signature.
+    /// Runs the non-cryptographic checks on a peer's partial signature. The share index must match the connection, so that no peer can
+    /// displace another's partial signature.
     fn check_partial(
         &self,
         from: PeerIndex,
@@ -150,7 +150,7 @@ impl Engine {
             let to = if place == 0 { vec![To::All] } else { self.readers_of_further_sets() };
             out.extend(to.into_iter().map(|to| Output::SendPartials { to, set: set.clone() }));
         }
-        // Some clients sign the head of the last event without asking for it, even an optimistic one. Peers take a claim as verified.
+        // Some clients sign the last event's head without requesting it, even an optimistic one. Peers treat a claim as verified.
         if let Some(head) = head
             && self.heads.verdict(head) != Some(false)
         {
@@ -162,8 +162,8 @@ impl Engine {
         self.combine_partials(duty, out);
     }
 
-    /// The receivers of a validator's signatures for its second and further subcommittees. An older Charon keeps only the first signature
-    /// of a validator that arrives, and messages may overtake each other.
+    /// Returns the peers that may receive a validator's signatures for its second and later subcommittees. Older Charon versions keep only
+    /// the first signature that arrives for a validator, and messages can be reordered.
     fn readers_of_further_sets(&self) -> Vec<To> {
         if self.plural_readers.values().all(|reads| *reads) {
             return vec![To::All];
@@ -200,7 +200,7 @@ impl Engine {
         out.push(Output::Combine { job, items });
     }
 
-    /// Combines the seats' partial signatures again, after a worker has lost the job.
+    /// Retries combining these assignments' partial signatures, after a worker lost the job.
     pub(super) fn combine_partials_again(
         &mut self,
         duty: Duty,

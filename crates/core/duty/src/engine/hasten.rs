@@ -1,4 +1,4 @@
-//! The two rules by which a cluster of the fast protocol saves time: a first round without a leader, and rounds that are skipped together.
+//! The fast protocol's two latency optimisations: a leaderless first round, and rounds that the nodes agree to skip early.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,23 @@ use crate::agreement::{Agreement, ValueStatus};
 use crate::presence::SLOW_ROUND_NS;
 use crate::{Duty, DutyKind, EngineEvent, Output, SkipCause};
 
-/// How long after the start of the slot a leader may take to propose its block, however soon this node has its own.
+/// How long into the slot a leader may take to propose its block, even if this node's own block is ready sooner.
 const BUILD_BUDGET_MS: i64 = 500;
 
-/// The same if the cluster takes blocks of builders: the whole first round of the timer. Beacon nodes wait up to a second for bids, and
-/// whoever leads in place of a skipped leader can keep the block's fees.
+/// Replaces `BUILD_BUDGET_MS` if the cluster accepts builder blocks, and covers the QBFT timer's whole first round. Beacon nodes wait up to
+/// a second for bids, and whoever replaces a skipped leader could keep the block's fees.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
-/// The shortest round timeout once a block has arrived and is not refused. If a Byzantine peer withholds its vote, the quorum needs the
-/// slowest honest peer, whose round trip does not show how long its checks take.
+/// The minimum round timeout once a block has arrived and has not been rejected. If a Byzantine peer withholds its vote, the quorum needs
+/// the slowest honest peer, whose round-trip time does not include its validation time.
 const BLOCK_VOTES_MS: i64 = 1_000;
 
-/// The time that a byte takes on the uplink of a home, at 25 Mbit/s.
+/// The time to send one byte over a 25 Mbit/s home uplink.
 const BYTE_NS: i64 = 320;
 
 impl Engine {
-    /// Applies both rules to the duty's instance. It is called whenever the instance, this node's value or the peers have changed.
+    /// Applies the leaderless first round and round skipping to the duty's consensus instance. Called whenever the instance, this node's
+    /// value or the peers change.
     pub(super) fn apply_fast_rules(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if !self.speaks_fast() || self.voting_agreement(duty).is_none() {
             return;
@@ -37,8 +38,8 @@ impl Engine {
         self.skip_round_if_due(duty, out);
     }
 
-    /// The agreement, if this node is voting in it. While the outputs of a step are being carried out, the instance may be in a later round
-    /// than the agreement, or have decided; neither rule applies until the agreement has caught up.
+    /// Returns the duty's consensus state if this node is voting in it. While a step's outputs are being executed, the QBFT instance may
+    /// already be in a later round or have decided. This returns `None` until the `Agreement` has caught up, so no fast rule applies.
     fn voting_agreement(&self, duty: Duty) -> Option<&Agreement> {
         let state = self.duties.get(&duty).filter(|state| state.is_agreeing())?;
         state.agreement.as_deref().filter(|agreement| agreement.instance.round() == Some(agreement.round))
@@ -59,7 +60,7 @@ impl Engine {
         }
     }
 
-    /// Has this node's own value judged like a proposal, and prepared in round 1 once it is accepted.
+    /// Validates this node's own value like a proposal, and prepares it in round 1 once it is accepted.
     fn prepare_own_value(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let agreement = self.agreement(duty);
         if !duty.kind.is_leaderless_at_first()
@@ -77,7 +78,7 @@ impl Engine {
         self.validate_open_values(duty, out);
     }
 
-    /// Asks the peers to skip the current round if it is hopeless or has taken too long, and otherwise plans when to look again.
+    /// Sends a skip request if the current round cannot succeed or has timed out. Otherwise schedules the next check.
     fn skip_round_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         if self.voting_agreement(duty).is_none_or(|agreement| !agreement.round_timeout.is_on) {
@@ -113,8 +114,8 @@ impl Engine {
         self.step_consensus(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
     }
 
-    /// When this node asks to skip the current round, whose last change was at `since`. The timeout does not start before the local beacon
-    /// node has answered, because the leader's beacon node is probably no faster.
+    /// Returns when this node will request to skip the current round, which last changed at `since`. The timeout does not start until the
+    /// local beacon node has responded, because the leader's beacon node is probably no faster.
     fn round_timeout_ends(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
         let begins = self.round_timeout_begins(duty, agreement, since)?;
         let timeout_ns = agreement.round_timeout.length_ns(self.first_round_timeout_ns(duty, agreement));
@@ -133,8 +134,8 @@ impl Engine {
         Some(since.max(self.window.due(duty)).max(agreement.own.responded_at?))
     }
 
-    /// The timeout before any doubling. It includes the time to send each peer a value as large as this node's, which round trips do not
-    /// show: a full block would otherwise be skipped while it travels, and so would the next leader's.
+    /// Returns the round timeout before any doubling. It includes the time to send each peer a value as large as this node's, which
+    /// round-trip times do not capture. Otherwise a full block would be skipped while still in transit, and so would the next leader's.
     fn first_round_timeout_ns(&self, duty: Duty, agreement: &Agreement) -> i64 {
         let own = agreement.own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);
@@ -148,7 +149,7 @@ impl Engine {
         }
     }
 
-    /// Keeps for the next instance of this kind how many doublings of the timeout the deciding round has needed.
+    /// Records how many timeout doublings the deciding round needed, as the starting point for the next instance of this duty kind.
     pub(super) fn remember_round_timeout(&mut self, duty: Duty, decided: Round) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         let since = agreement.round_timeout.waiting_since(decided);
@@ -164,7 +165,7 @@ impl Engine {
         if self.config.takes_builders_in(fork) { BUILD_BUDGET_WITH_BUILDERS_MS } else { BUILD_BUDGET_MS }
     }
 
-    /// The next round that has another leader who is present.
+    /// Returns the next round whose leader is a different node that is available to propose.
     fn next_present_round(&self, duty: Duty, agreement: &Agreement) -> Option<Round> {
         let later =
             std::iter::successors(Some(agreement.round), |round| Round::new(round.number().checked_add(1)?));
@@ -182,7 +183,7 @@ impl Engine {
         }
     }
 
-    /// Why the current round cannot be expected to decide, if that is known already.
+    /// Returns why the current round is not expected to reach a decision, if that is already known.
     fn reason_to_skip_round(&self, duty: Duty, agreement: &Agreement) -> Option<SkipCause> {
         if duty.kind.is_leaderless_at_first() && agreement.round == Round::FIRST {
             return if self.are_prepares_split(duty, agreement) {

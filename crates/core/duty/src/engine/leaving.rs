@@ -1,17 +1,17 @@
-//! A planned stop. The peers learn of it at once, and the node stays for a block that is under way, since it may be the only one with
-//! the payload.
+//! Graceful shutdown. Peers are notified immediately, but the node waits for any block proposal in progress, since it may be the only node
+//! with the payload.
 
 use super::Engine;
 use crate::{Duty, DutyKind, Output};
 
-/// The least time that a node stays, in which its last messages leave.
+/// The minimum shutdown delay, which lets the node's last messages go out.
 const SHORTEST_STAY_MS: i64 = 100;
 
-/// The longest time that a node stays. A block that takes longer comes too late for the slot's attestations.
+/// The maximum shutdown delay. A block that takes longer is too late for the slot's attestations.
 const LONGEST_STAY_MS: i64 = 4_000;
 
 impl Engine {
-    /// The node goes on voting and signing. Its status only tells the peers to wait for no round that it leads.
+    /// Starts a graceful shutdown. The node keeps voting and signing; its status only signals peers not to wait for rounds that it leads.
     pub(super) fn begin_leaving(&mut self, out: &mut Vec<Output>) {
         self.leaves_since.get_or_insert(self.now);
         if self.speaks_fast() {
@@ -19,7 +19,7 @@ impl Engine {
         }
     }
 
-    /// Whether the node may stop now, after [`Input::Leave`](crate::Input::Leave). Time counts up to the latest step.
+    /// Whether the node may shut down now, after [`Input::Leave`](crate::Input::Leave). Uses the time of the latest step.
     pub fn may_stop(&self) -> bool {
         let has_stayed = |ms| self.leaves_since.is_some_and(|since| self.now >= since.plus_ms(ms));
         let is_open = |kind| {

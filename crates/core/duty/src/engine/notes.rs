@@ -1,11 +1,11 @@
-//! Compares what the engine has cached or noted with a new computation. Tests and the simulator do that after every step.
+//! Checks the engine's caches and derived flags by recomputing them. Tests and the simulator do this after every step.
 
 use super::Engine;
 use crate::Reason;
 use crate::permit::PermitStatus;
 
 impl Engine {
-    /// The first cache or note that the engine's state does not bear out.
+    /// Returns a description of the first cache or derived flag that is inconsistent with the engine's state.
     pub fn stale_note(&self) -> Option<&'static str> {
         let mut is_braked = false;
         let mut is_withheld = false;

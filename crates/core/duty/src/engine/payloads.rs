@@ -1,5 +1,5 @@
-//! The payload envelope of a decided block that was blinded (Gloas): the node that built it sends it after the decision, and the others
-//! sign it once it has arrived.
+//! Distributes the payload envelope of a decided blinded block (Gloas). The node that built it sends it after the decision, and the others
+//! sign it once it arrives.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ use crate::{
     Reason, RequestId, To,
 };
 
-/// How long after the decision the envelope waits for this node's signature of the block. Peers' clients may want the envelope before they
-/// sign, so it has to leave even if this node's client never signs.
+/// How long after the decision the envelope is held back for this node's block signature. Peers' clients may want the envelope before they
+/// sign, so it must be sent even if this node's client never signs.
 const ENVELOPE_DELAY_MS: i64 = 250;
 
 impl Engine {
-    /// Plans the latest time at which the envelope leaves, if this node has built the decided block.
+    /// Schedules the deadline for sending the payload envelope, if this node built the decided block.
     pub(super) fn plan_to_send_payload(&mut self, duty: Duty) {
         if self.own_payload(duty).is_some() {
             self.duties.state(duty).planned =
@@ -27,8 +27,8 @@ impl Engine {
         }
     }
 
-    /// Sends the envelope to all peers, once, if this node has built the decided block. The caller waits until this node's signature of the
-    /// block has left, because the envelope would delay it on the uplink.
+    /// Sends the payload envelope to all peers, once, if this node built the decided block. The caller first sends this node's block
+    /// signature, because the envelope would delay it on the uplink.
     pub(super) fn send_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(message) = self.own_payload(duty) else { return };
         let blocks = &mut self.duties.state(duty).whole_blocks;
@@ -83,7 +83,8 @@ impl Engine {
         }
     }
 
-    /// Drops the envelopes that do not belong to the decided block, and names their senders: an honest peer sends only after the decision.
+    /// Drops the envelopes that do not match the decided block, and reports their senders as faulty. An honest peer sends one only after
+    /// the decision.
     pub(super) fn drop_false_payloads(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(decided) = self.decided_block(duty).cloned() else { return };
         self.duties.state(duty).whole_blocks.of_peers.retain(|peer, whole| {
@@ -99,7 +100,7 @@ impl Engine {
         });
     }
 
-    /// Answers the validator client's request for the envelope, or holds the request until the envelope has arrived.
+    /// Responds to the validator client's request for the payload envelope, or holds the request until the envelope arrives.
     pub(super) fn serve_payload(
         &mut self,
         request: RequestId,

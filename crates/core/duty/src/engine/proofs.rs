@@ -1,5 +1,5 @@
-//! Learns complete selection proofs from peers: each aggregate and contribution that a peer signs carries one. A node that was away when
-//! its peers sent their partial proofs finds out in this way which validators aggregate.
+//! Extracts complete selection proofs from the aggregates and contributions that peers sign. This is how a node that was offline when its
+//! peers sent their partial proofs learns which validators aggregate.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::kinds;
 use crate::partials::Complete;
 use crate::{Assignment, Duty, DutyKind, Output, PartialSet, Signed, Verify};
 
-/// A proof that a peer has shown.
+/// A complete selection proof taken from a peer's aggregate or contribution, not yet verified.
 pub(super) struct ShownProof {
     duty: Duty,
     pub(super) assignment: Assignment,
@@ -19,7 +19,7 @@ pub(super) struct ShownProof {
 }
 
 impl Engine {
-    /// The proofs in a peer's signatures that are not known here.
+    /// Returns the selection proofs in a peer's signed messages that this node does not have yet.
     pub(super) fn shown_proofs(&self, set: &PartialSet) -> Vec<ShownProof> {
         if !matches!(set.duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) {
             return Vec::new();
@@ -38,7 +38,7 @@ impl Engine {
         set.partials.iter().filter_map(|(key, partial)| shown((key, &partial.signed))).collect()
     }
 
-    /// Starts a job that verifies the proofs. A peer shows at most one proof for each seat, since it signs once.
+    /// Starts a job that verifies the selection proofs. A peer signs once, so it supplies at most one proof per assignment.
     pub(super) fn verify_proofs(&mut self, proofs: Vec<ShownProof>, out: &mut Vec<Output>) {
         if proofs.is_empty() || self.jobs.len() >= MAX_JOBS {
             return;

@@ -72,8 +72,8 @@ impl Engine {
         }
     }
 
-    /// Expects the decided block of its true proposer. This node's beacon node may have named another validator, because it lags or
-    /// before a reorganisation. A slot has one block, so it is expected and reported once.
+    /// Assigns the decided block's duty to its actual proposer. This node's beacon node may have reported another validator, because it
+    /// lags or because of a reorg. A slot has one block, so the duty is expected and reported only once.
     pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(&Content::Proposer { key, .. }) = self.decision(duty) else { return };
         if !self.is_ours(&key) {
@@ -123,7 +123,7 @@ impl Engine {
         }
     }
 
-    /// Marks the seat's duty as done, and reports that the first time.
+    /// Marks the assignment as done, and emits a duty report the first time.
     pub(super) fn mark_done(&mut self, duty: Duty, assignment: Assignment, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
         let is_newly_done = state.mark_done(&assignment);

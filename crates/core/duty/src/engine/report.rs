@@ -1,4 +1,4 @@
-//! Reports what became of a duty.
+//! Builds the events that report whether a duty was done or missed, and why.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The rollback check: queries and their replies, the signatures seen from peers, and what follows for the ledger.
+//! Drives the rollback check: exchanges watermark queries and replies with peers, and applies the results to the ledger.
 
 use eth::Slot;
 use qbft::{PeerIndex, Time};
@@ -13,7 +13,7 @@ use crate::{
     EngineEvent, Marker, Output, PeerWatermarks, Signed, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
-/// The rollback check of a node that starts now.
+/// Creates the rollback check for a node that starts at `now`.
 pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackCheck {
     let others = config.peers.saturating_sub(1);
     let size = ClusterSize { others, faults: qbft::faults(config.peers) };
@@ -30,11 +30,11 @@ pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackChec
     RollbackCheck::new(id, Trust::new(size, now, reason), config.peers, window)
 }
 
-/// A node that starts does not vote in instances that begin before this time.
+/// Returns the time until which a newly started node only observes. It does not vote in instances that start before then.
 ///
 /// Two quorums must share an honest node. In a cluster of three, no node may be Byzantine, and two quorums share only one node. If that
-/// node runs twice, each of its processes can be in a different quorum. So a node that starts waits until it would have learned of
-/// another process, which is two slots after its first connection to a peer.
+/// node runs twice, each of its processes can be in a different quorum. So a starting node waits until it would have learned of another
+/// process, which is two slots after its first connection to a peer.
 pub(super) fn observes_until(
     peers: usize,
     began: Time,
@@ -48,7 +48,7 @@ pub(super) fn observes_until(
 }
 
 impl Engine {
-    /// Restores what a former process of this node had seen of its peers.
+    /// Restores what a previous process of this node recorded about its peers.
     pub fn remembering(mut self, mut memory: PeerMemory) -> Engine {
         memory.seen.retain(|peer, _| self.is_other_peer(*peer));
         memory.linked.retain(|peer, _| self.is_other_peer(*peer));
@@ -59,12 +59,12 @@ impl Engine {
         self
     }
 
-    /// What to keep for the next process.
+    /// Returns the state about peers that should be persisted for the next process.
     pub fn memory(&self) -> PeerMemory {
         self.rollback.memory(self.now)
     }
 
-    /// All that this node has seen of its peers.
+    /// Returns the watermarks of the signatures that this node has seen from each peer.
     pub fn peer_watermarks(&self) -> &PeerWatermarks {
         self.rollback.all_seen()
     }
@@ -89,7 +89,7 @@ impl Engine {
         self.report_duplicates(out);
     }
 
-    /// Reports peers that have begun or ceased to run twice.
+    /// Emits an event for each peer that has started or stopped running two processes at once.
     fn report_duplicates(&mut self, out: &mut Vec<Output>) {
         let duplicated = self.rollback.duplicates.found(self.now);
         let known = std::mem::take(&mut self.duplicated_peers);
@@ -172,7 +172,7 @@ impl Engine {
         out.push(Output::WatermarkQuery { to, query: self.rollback.query(to) });
     }
 
-    /// Sends queries that are due, raises the ledger's floors, and decides whether signing may begin or must end.
+    /// Sends the watermark queries that are due, raises the ledger's floors, and decides whether signing may start or must stop.
     pub(super) fn advance_rollback_check(&mut self, out: &mut Vec<Output>) {
         if self.rollback.poll_query_timer(self.now, &self.window) {
             self.query_all_watermarks(out);
@@ -197,7 +197,7 @@ impl Engine {
         self.release_withheld(out);
     }
 
-    /// Peers that do not speak the protocol are not queried until they connect again.
+    /// Queries the watermarks of all connected peers. Peers that do not support the protocol are skipped until they reconnect.
     fn query_all_watermarks(&self, out: &mut Vec<Output>) {
         for peer in &self.connected {
             if !self.rollback.trust.lacks_support(*peer) {
@@ -224,7 +224,7 @@ impl Engine {
         }
     }
 
-    /// Requests the withheld permits from the ledger when the clearance has changed.
+    /// Retries the withheld permit requests if the rollback check's clearance to sign has changed.
     fn release_withheld(&mut self, out: &mut Vec<Output>) {
         let is_changed = self.rollback.poll_clearance_change();
         if is_changed && self.has_withheld {
@@ -232,7 +232,7 @@ impl Engine {
         }
     }
 
-    /// Forgets processes that have ended, and stores what was seen.
+    /// Forgets peer processes that have ended, and persists the peers' watermarks.
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
         self.rollback.duplicates.sweep(self.now);
@@ -245,18 +245,18 @@ impl Engine {
         self.rollback.trust.responded().collect()
     }
 
-    /// What the node waits for while it does not trust its ledger.
+    /// Returns what the node is still waiting for before it trusts its ledger, or `None` once it does.
     pub fn start_check(&self) -> Option<StartCheck> {
         self.rollback.trust.progress(&self.clocks, &self.window)
     }
 }
 
-/// The watermark of a slashable message; none for any other message.
+/// Returns the message's watermark, or `None` if it is not slashable.
 pub(super) fn watermark_of(signed: &Signed) -> Option<Watermark> {
     slashable(signed).map(Watermark::of)
 }
 
-/// The message as the ledger describes it; none if it is not slashable.
+/// Converts the message to the ledger's representation, or returns `None` if it is not slashable.
 pub(super) fn slashable(signed: &Signed) -> Option<Signable> {
     match signed {
         Signed::Attestation { data, .. } => {

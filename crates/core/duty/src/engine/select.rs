@@ -46,7 +46,8 @@ impl Engine {
         out.push(Output::Verify { job, items: verifications });
     }
 
-    /// The partial proof to verify. `None` if this partial proof or the complete proof is known already.
+    /// Checks one item of a selection request, and returns the partial proof to verify. `None` if this partial proof or the complete proof
+    /// is already known.
     fn check_selection(&self, item: RequestItem) -> Result<Option<(Duty, GroupKey, Partial)>, Reason> {
         let RequestItem { duty, validator, signed, signature } = item;
         let key = self.view().key_of(validator)?;
@@ -127,7 +128,7 @@ impl Engine {
         self.selections.hold(request, selection_request, missing, respond_by);
     }
 
-    /// Answers the requests that waited for these proofs and for no others.
+    /// Responds to the selection requests for which these were the last missing proofs.
     pub(super) fn respond_to_completed_selections(
         &mut self,
         proofs: &[(Duty, Assignment)],
@@ -138,7 +139,7 @@ impl Engine {
         }
     }
 
-    /// Answers the requests that have waited long enough with what is there.
+    /// Responds to timed-out selection requests with the proofs that are complete so far.
     pub(super) fn expire_selections(&mut self, out: &mut Vec<Output>) {
         for (request, selection_request) in self.selections.expired(self.now) {
             self.respond_to_selections(request, &selection_request, out);
@@ -190,7 +191,8 @@ impl Engine {
         self.duties.signature(item.duty, &assignment)
     }
 
-    /// The query lacks the size of the committee, so the size is taken from the duties that the local beacon node has reported.
+    /// Whether `proof` selects the validator as an aggregator. The query does not include the committee size, so that comes from the duties
+    /// reported by the local beacon node.
     fn is_aggregator(&self, query: &AggregatorQuery, proof: &SignatureBytes) -> bool {
         let Some(attesters) = self.schedule.attesters(&self.window, query.slot) else { return false };
         let Ok(key) = self.view().key_of(query.validator_index) else { return false };

@@ -113,7 +113,7 @@ impl Engine {
         self.hold_request(duty, request, query, out);
     }
 
-    /// Repeats the requests for blocks that came before their proposer was known.
+    /// Retries the block requests that arrived before their proposer was known.
     pub(super) fn retry_block_requests(&mut self, out: &mut Vec<Output>) {
         let me = self.my_share();
         for duty in self.duties.awaited() {
@@ -132,7 +132,7 @@ impl Engine {
         }
     }
 
-    /// Ends requests for duties that turned out not to be the cluster's.
+    /// Rejects held requests for duties that turned out not to belong to the cluster's validators.
     pub(super) fn refuse_foreign_requests(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.awaited() {
             if let Err(reason @ Reason::NotOurDuty) = self.check_requested_duty(duty) {

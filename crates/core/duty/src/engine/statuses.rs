@@ -9,7 +9,7 @@ use crate::state::DutyState;
 use crate::timers::take_if_due;
 use crate::{ClusterProtocol, Duty, DutyKind, EngineEvent, Output, PeerMessage, PeerStatus, Protocol, To};
 
-/// What this node has last told its peers and its operator.
+/// What this node last reported to its peers and its operator, kept to detect changes.
 #[derive(Debug, Default)]
 pub(super) struct Announced {
     /// When the next status is due. `None` while no peer is connected.
@@ -23,7 +23,7 @@ impl Engine {
         self.config.rules.protocol == Protocol::Fast
     }
 
-    /// Whether this node may use the rules that peers with only Charon's protocol do not know.
+    /// Whether this node may use the fast protocol's rules, which peers that only speak Charon's protocol do not support.
     pub(super) fn is_fast(&self) -> bool {
         self.speaks_fast() && self.presence.allows_fast(self.now)
     }
@@ -61,14 +61,14 @@ impl Engine {
         }
     }
 
-    /// Applies what has changed among the peers to the running instances.
+    /// Reapplies the fast protocol's rules to the running consensus instances after a change in peer availability.
     pub(super) fn handle_presence_change(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.waiting(DutyState::is_agreeing) {
             self.apply_fast_rules(duty, out);
         }
     }
 
-    /// Gives a peer that has connected this node's status.
+    /// Sends this node's status to a newly connected peer.
     pub(super) fn greet_peer(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
         if self.speaks_fast() {
             self.presence.connect(peer, self.now);
@@ -79,7 +79,7 @@ impl Engine {
         }
     }
 
-    /// Sends the status of each second, and reports a change of the cluster's protocol.
+    /// Broadcasts this node's status once a second, and emits an event if the cluster's protocol has changed.
     pub(super) fn broadcast_status_if_due(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
         if !take_if_due(&mut self.announced.next_at, now) {
@@ -105,7 +105,7 @@ impl Engine {
         }
     }
 
-    /// Tells the peers at once if a request for a value has failed, or has succeeded after a failure.
+    /// Notifies the peers immediately if a request for a value has failed, or has succeeded after a failure.
     pub(super) fn announce_failures(&mut self, out: &mut Vec<Output>) {
         let failed = self.failed_duties();
         if self.speaks_fast() && failed != self.announced.failed {
@@ -141,7 +141,8 @@ impl Engine {
         Output::SendMessage { to: To::Peer(peer), message: PeerMessage::Status(status) }
     }
 
-    /// The first slot in whose instances this node votes. A node that does not know its duties begins no instance.
+    /// Returns the first slot in whose consensus instances this node votes, or `None` if it is not voting. A node that does not know its
+    /// duties starts no instance.
     fn votes_from(&self) -> Option<Slot> {
         let knows_duties =
             self.schedule.knows(&self.window, Duty::new(self.slot_at(self.now), DutyKind::Attester));

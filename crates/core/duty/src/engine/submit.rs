@@ -84,7 +84,7 @@ impl Engine {
         }))
     }
 
-    /// Checks everything about a signature but the signature itself.
+    /// Runs all checks on a submitted item except signature verification.
     fn check_submitted_item(
         &self,
         item: Submitted,
@@ -114,7 +114,7 @@ impl Engine {
         }
     }
 
-    /// What is known of this node's own signature for the seat.
+    /// Compares a submitted signature with this node's stored partial signature for the assignment, if any.
     pub(super) fn signature_status(
         &self,
         duty: Duty,
@@ -201,11 +201,11 @@ impl SubmittedItem {
     }
 }
 
-/// A selection proof inside an aggregate or a contribution that this node has not seen before as the complete one.
+/// A selection proof inside a submitted aggregate or contribution that does not match a complete proof known to this node.
 ///
-/// Clients that know nothing of clusters put the proof of their own key share there.
+/// Validator clients without distributed validator support embed their own key share's partial proof instead.
 pub(super) struct EmbeddedProof {
-    /// The duty of proving that selection.
+    /// The selection proof duty that this proof belongs to.
     duty: Duty,
     key: GroupKey,
     signing_root: Root,
@@ -244,7 +244,7 @@ impl EmbeddedProof {
     }
 }
 
-/// Answers a submission whose verification was given up.
+/// Responds to a submission whose verification job was abandoned.
 pub(super) fn abandon(request: RequestId, items: &[SubmittedItem], out: &mut Vec<Output>) {
     item_results(request, items, Reason::Expired, out);
 }
@@ -254,7 +254,7 @@ fn item_results(request: RequestId, items: &[SubmittedItem], unverified: Reason,
     out.push(Output::Respond { request, response: ClientResponse::Received(responses) });
 }
 
-/// What a worker needs to verify a partial signature.
+/// Builds the request that a worker needs to verify a partial signature.
 pub(super) fn verification(key: GroupKey, signing_root: Root, partial: &Partial) -> Verify {
     Verify { key, share: Some(partial.share), signing_root, signature: partial.signature }
 }

@@ -1,4 +1,5 @@
-//! Gets the nodes' sync committee messages onto one head, by telling the peers this node's head before its validator client signs.
+//! Makes the nodes sign the same head in their sync committee messages. Each node sends its head to its peers before its validator client
+//! signs.
 
 use eth::{Root, Slot};
 use qbft::{PeerIndex, Time};
@@ -10,15 +11,17 @@ use crate::{
     ClientQuery, ClientResponse, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To,
 };
 
-/// A client asks for the head to sign no earlier than this part of a slot before the messages are due, unless the slot's block has come.
+/// Unless the slot's block has arrived, a client requests the head to sign at most this fraction of a slot (1/n) before the messages are
+/// due.
 const EARLY_PART: i64 = 24;
 
-/// A node waits for another head at most this part of a slot after the messages are due. Aggregators collect them until a quarter or a
-/// third of a slot after that time.
+/// A node waits for a different head until at most this fraction of a slot (1/n) after the messages are due. Aggregators keep collecting
+/// them for a quarter or a third of a slot after the due time.
 const WAITING_PART: i64 = 6;
 
 impl Engine {
-    /// Answers a request for the head. `root` is the head of the local beacon node, and is the answer unless peers need another.
+    /// Responds to the validator client's request for the head to sign. `root` is the local beacon node's head, and is returned unless the
+    /// peers need another.
     pub(super) fn serve_sync_head(
         &mut self,
         request: RequestId,
@@ -51,7 +54,7 @@ impl Engine {
         self.choose_sync_head(duty, out);
     }
 
-    /// Tells the peers that this node's members would sign the block, or have signed it, unless they know that.
+    /// Notifies the peers that this node's sync committee members would sign or have signed `root`, unless that was already sent.
     pub(super) fn claim_sync_head(&mut self, duty: Duty, root: Root, out: &mut Vec<Output>) {
         if !self.is_fast() {
             return;
@@ -85,7 +88,7 @@ impl Engine {
         self.choose_sync_head(duty, out);
     }
 
-    /// Answers the waiting requests if the head can be chosen, and otherwise plans when to try again.
+    /// Responds to the pending head requests if the head can be chosen now, and otherwise schedules a retry.
     pub(super) fn choose_sync_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         let last_moment = self.latest_sync_choice(duty);
@@ -121,8 +124,8 @@ impl Engine {
         }
     }
 
-    /// Has the slot's block announced to the validator client if enough peers have it and the local beacon node still lacks it shortly
-    /// before the messages are due. Some clients never ask for the head, and sign that of their latest event.
+    /// Announces the slot's block to the validator client if enough peers have it but the local beacon node still does not, shortly before
+    /// the messages are due. Some clients never request the head, and sign the one from their latest head event.
     pub(super) fn pass_on_peers_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(head) = self.peers_head(duty) else { return };
         let now = self.now;
@@ -136,7 +139,7 @@ impl Engine {
         }
     }
 
-    /// The slot's block, if only peers have it, and this node's client has neither signed nor asked for a head.
+    /// Returns the slot's block if only peers have it, and this node's validator client has neither signed nor requested a head.
     fn peers_head(&self, duty: Duty) -> Option<Head> {
         let heads = &self.duties.get(&duty)?.sync_heads;
         // With fewer peers than this, the older head can still reach the threshold.

@@ -1,4 +1,4 @@
-//! The engine's timers: when it has to be woken, and what it does then, in which order.
+//! The engine's timers: when it must be woken next, and the order in which it runs the work that is due.
 
 use qbft::Time;
 
@@ -7,22 +7,22 @@ use crate::state::PlannedStep;
 use crate::timers::{Timer, take_if_due};
 use crate::{Duty, Output};
 
-/// A timer that belongs to no single duty.
+/// An engine-wide timer, as opposed to one that belongs to a single duty.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum EngineTimer {
-    /// A slot or a duty begins.
+    /// Fires when a slot or a duty starts.
     Schedule,
-    /// The rollback check queries the peers, or has waited long enough.
+    /// Fires when the rollback check should query the peers, or has waited long enough.
     RollbackCheck,
-    /// The peers get this node's status.
+    /// Fires when this node's status should be sent to its peers.
     Status,
-    /// The beacon nodes are reviewed.
+    /// Fires when the beacon nodes' health should be reviewed.
     Review,
-    /// The first [`Timer`] of any duty fires.
+    /// Fires with the earliest [`Timer`] of any duty.
     Duties,
-    /// The beacon nodes are asked for their checkpoints.
+    /// Fires when the beacon nodes' checkpoints should be polled.
     PollCheckpoints,
-    /// A request for selection proofs has waited long enough.
+    /// Fires when a request for selection proofs times out.
     Selections,
 }
 
@@ -76,7 +76,7 @@ impl Engine {
         self.advance_rollback_check(out);
         self.advance_doppelganger_check(out);
         self.broadcast_status_if_due(out);
-        // The review can make timers due. The survey comes after them, so that it leaves out the beacon nodes that they ask.
+        // The review can make timers due. The checkpoint poll runs after them, so that it skips the beacon nodes that they query.
         self.review_beacon_nodes_if_due(out);
         if !self.duties.is_quiet(now, &self.window) {
             self.fire_timers_of_duties(out);
@@ -108,10 +108,10 @@ impl Engine {
         }
     }
 
-    /// Each of these steps can move the other timers, so each looks at its own time again.
+    /// Runs whichever of the duty's consensus timers are due. Each step can move the other timers, so each rechecks its own deadline.
     fn advance_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
-        // The tick fires both the QBFT timer and the timeout after which this node asks to skip the round.
+        // The tick fires both the QBFT timer and the timeout after which this node requests to skip the round.
         self.step_consensus(duty, qbft::Input::Tick, out);
         self.follow_peers_if_due(duty, out);
         let agreement = self.agreement(duty);

@@ -1,4 +1,4 @@
-//! Fetches the values that votes have only named, and gives peers the values that they request.
+//! Fetches the values that votes refer to only by hash, and serves peers' requests for such values.
 
 use qbft::{Draft, Hash, Kind, PeerIndex, Round, Time};
 
@@ -6,11 +6,11 @@ use super::Engine;
 use crate::agreement::{Agreement, Reply, Search};
 use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To, Value};
 
-/// The time for a peer to handle a request, or for the local beacon node to answer, on top of a round trip.
+/// The time allowed, on top of a round trip, for a peer to handle a request or for the local beacon node to respond.
 const HANDLING_MS: i64 = 30;
 
 impl Engine {
-    /// Sends a consensus message with the values that it names, and begins to search for those that this node lacks.
+    /// Sends a consensus message with the values that it refers to, and starts fetching those that this node is missing.
     pub(super) fn send_vote(&mut self, duty: Duty, to: To, draft: Draft, out: &mut Vec<Output>) {
         // In a round without a leader each peer has its own value, which is mostly the same.
         let is_known = duty.kind.is_leaderless_at_first() && draft.round == Round::FIRST && self.is_fast();
@@ -24,8 +24,8 @@ impl Engine {
         }
     }
 
-    /// Plans to request the value if it is missing. The first request waits a moment if the value is probably on its way: a block from its
-    /// leader, or equal data from the local beacon node.
+    /// Schedules a request for the value if it is missing. The first request is delayed briefly if the value is probably on its way: a
+    /// block from its leader, or identical data from the local beacon node.
     pub(super) fn plan_value_request(&mut self, duty: Duty, hash: Hash) {
         let now = self.now;
         let soon = self.after_a_round_trip();
@@ -43,7 +43,7 @@ impl Engine {
         Time(self.now.0.saturating_add(self.presence.round_trip_ns(self.now))).plus_ms(HANDLING_MS)
     }
 
-    /// Asks the next peer for each value whose last request has not been answered in time.
+    /// Requests each missing value from the next peer, if the previous request has timed out.
     pub(super) fn request_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         let Agreement { requests, values, .. } = self.agreement(duty);
@@ -77,8 +77,8 @@ impl Engine {
         }
     }
 
-    /// Names the peers that have withheld a value whose search ends with the decision for another. Skipped rounds often pass before all
-    /// peers have been asked.
+    /// Reports the peers that withheld a value which is no longer needed because another value was decided. Skipped rounds often end before
+    /// all peers have been queried.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
         for (value, requested) in requests.overdue() {
@@ -118,7 +118,7 @@ impl Engine {
         }
     }
 
-    /// Takes a value that this node has requested. Any other is dropped, since the search for it may just have ended.
+    /// Accepts a value that this node requested from a peer. Any other value is silently dropped, since it may be a late response.
     pub(super) fn handle_peer_value(&mut self, duty: Duty, value: Value, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         if !agreement.requests.is_wanted(&value.hash) {

@@ -1,4 +1,4 @@
-//! Aggregating attestations, and the selection proofs for that.
+//! The attestation aggregation duty, and the selection proofs that determine the aggregators.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use crate::{
     Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed,
 };
 
-/// Every attester has a selection proof; a few of them turn out to aggregate.
+/// The duty of signing attestation selection proofs. Every attester signs one, and a few of the proofs select their validator as an
+/// aggregator.
 pub(super) struct PrepareAggregator;
 
 pub(super) struct Aggregator;
@@ -132,7 +133,7 @@ impl Steps for Aggregator {
     }
 }
 
-/// For each seat whose complete selection proof this node has: whether the seat aggregates in that slot.
+/// For each assignment whose selection proof is complete, returns whether it aggregates in `slot`.
 fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
     let Some(on_duty) = view.attesters(slot) else { return BTreeMap::new() };
     let proofs = view.signatures(slot, DutyKind::PrepareAggregator);
@@ -143,7 +144,7 @@ fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
     selected.collect()
 }
 
-/// The decided aggregate of the committee.
+/// Finds the decided aggregate for this committee and attestation data.
 fn aggregate<'a>(
     mut decided: impl Iterator<Item = &'a Attestation>,
     data_root: Root,

@@ -45,7 +45,7 @@ impl Steps for Attester {
         validation::attester(set, &view)
     }
 
-    /// The data is the same for all validators. It is returned if the ledger permits any of them to sign it.
+    /// Returns the decided attestation data, which is the same for all validators, if the ledger permits any of them to sign it.
     fn response(
         &self,
         decision: &Content,

@@ -1,5 +1,5 @@
-//! Builder authorizations (Gloas), which prove to a builder that a request for a payload comes from the proposer. As with proposer
-//! preferences, there is nothing to agree on. A block can do without builders, so this duty is never reported as missed.
+//! Builder authorizations (Gloas), which prove to a builder that a payload request comes from the proposer. As with proposer preferences,
+//! no consensus is needed. A block can be proposed without builders, so this duty is never reported as missed.
 
 use cluster::GroupKey;
 use eth::{BuilderRequestAuth, Fork, SignedBuilderRequestAuth, Slot};
@@ -8,8 +8,8 @@ use super::{Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::{Assignment, Duty, DutyKind, Publication, Reason, Signed};
 
-/// The allowed length of an authorization's data, in bytes. Peers may send authorizations for two epochs ahead, so longer data would
-/// fill the memory.
+/// The allowed length of an authorization's data, in bytes. Peers may send authorizations up to two epochs ahead, so longer data could
+/// exhaust memory.
 const DATA: std::ops::RangeInclusive<usize> = 1..=cluster::builders::DATA_MAX;
 
 pub(super) struct BuilderRequests;

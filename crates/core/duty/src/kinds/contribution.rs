@@ -1,5 +1,5 @@
-//! Aggregating sync committee messages, and the selection proofs for that. A validator may sit in several subcommittees,
-//! and has a seat in each.
+//! The sync contribution duty, and the selection proofs that determine its aggregators. A validator may be in several subcommittees, and
+//! has one assignment for each.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use crate::{
     WantedContribution,
 };
 
-/// Every seat has a selection proof; a few of them turn out to aggregate.
+/// The duty of signing sync committee selection proofs. Every assignment has one, and a few of the proofs select their validator as an
+/// aggregator.
 pub(super) struct PrepareSyncContribution;
 
 pub(super) struct SyncContribution;
@@ -147,7 +148,7 @@ impl Steps for SyncContribution {
     }
 }
 
-/// For each seat whose complete selection proof this node has: whether the seat aggregates in that slot.
+/// For each assignment whose selection proof is complete, returns whether it aggregates in `slot`.
 fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
     let members = view.sync_members(slot);
     let sits = |assignment: &Assignment| {
@@ -170,8 +171,8 @@ fn all_read_plurals(view: View<'_>) -> bool {
     readers >= qbft::quorum(view.config.peers) && view.plural_readers.values().all(|reads| *reads)
 }
 
-/// Whether the validator sits in the subcommittee; true while the slot's duties are unknown. Proofs are kept for two epochs, and
-/// without this check a peer could send one for every validator and subcommittee.
+/// Whether the validator is a member of the subcommittee. Returns true while the slot's duties are unknown. Proofs are kept for two epochs,
+/// and without this check a peer could send one for every validator and subcommittee.
 fn may_sit(view: View<'_>, key: &GroupKey, slot: Slot, subcommittee: SubcommitteeIndex) -> bool {
     let members = view.schedule.sync_committee(view.window, slot);
     !view.knows(slot, DutyKind::SyncMessage)

@@ -1,4 +1,4 @@
-//! Leaving the validator set. The duty belongs to the first slot of the epoch that is signed, and never expires.
+//! The voluntary exit duty. It belongs to the first slot of the exit's epoch, and never expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +11,8 @@ use crate::config::share_of;
 use crate::partials::Complete;
 use crate::{Assignment, Duty, DutyKind, Publication, Reason, Signed};
 
-/// The most exits of one validator that one share may have pending. There can be several, because operators who chose different epochs
-/// try again.
+/// The maximum number of pending exits per validator and key share. There can be several, because operators retry if they chose different
+/// epochs.
 const MAX_EXITS: usize = 10;
 
 pub(super) struct Exit;
@@ -24,7 +24,8 @@ impl Steps for Exit {
         !is_other && view.spec().first_slot(exit.epoch) == slot
     }
 
-    /// Exits never expire, so their number needs a limit.
+    /// Returns the validators for which this share already has `MAX_EXITS` pending exits. Exits never expire, so their number must be
+    /// limited.
     fn used_up(&self, view: View<'_>, slot: Slot, share: ShareIndex) -> BTreeSet<GroupKey> {
         let others = view.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Exit && duty.slot != slot);
         let mut counts: BTreeMap<GroupKey, usize> = BTreeMap::new();

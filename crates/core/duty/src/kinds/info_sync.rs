@@ -10,7 +10,8 @@ use crate::{Content, Duty, DutyKind, Reason};
 pub(super) struct InfoSync;
 
 impl Steps for InfoSync {
-    /// Each node may have reports from different peers, so the leader's result need not equal this node's.
+    /// Checks that the proposed priorities follow from the reports included with them. Each node may have reports from different peers, so
+    /// the leader's result need not equal this node's.
     fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         match proposed.content {

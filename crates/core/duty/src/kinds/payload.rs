@@ -32,7 +32,7 @@ impl Steps for Payload {
         *signed == slot && is_decided
     }
 
-    /// A node that does not have the payload leaves its publication to its peers.
+    /// Publishes the signed payload. A node that does not have the payload leaves publication to its peers.
     fn publications(
         &self,
         view: View<'_>,
@@ -60,7 +60,7 @@ fn decided<'a>(view: View<'a>, slot: Slot) -> Option<(&'a GroupKey, &'a Arc<Prop
     }
 }
 
-/// The decided block of the slot with its payload, once that is here.
+/// Returns the slot's decided block with its payload, once the payload has arrived.
 fn whole<'a>(view: View<'a>, slot: Slot) -> Option<&'a Arc<Proposal>> {
     view.duties.get(&Duty::new(slot, DutyKind::Proposer))?.whole_blocks.whole_of(decided(view, slot)?.1)
 }
@@ -73,7 +73,7 @@ fn permitted_block<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a 
     Ok((key, proposal))
 }
 
-/// The payload of that block, if this node may sign the block and its proposer built the payload itself.
+/// Returns the payload of the decided block with root `block`, if this node may sign the block and its proposer built the payload itself.
 pub(crate) fn decided_payload(view: View<'_>, slot: Slot, block: Root) -> Result<OwnPayload, Reason> {
     let (_, proposal) = permitted_block(view, slot)?;
     if proposal.block_root() != block || proposal.own_payload_root().is_none() {

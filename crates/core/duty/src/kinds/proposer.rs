@@ -109,8 +109,9 @@ impl Steps for Proposer {
         }
     }
 
-    /// A signature covers neither blobs nor their proofs. The decided block has the right ones, so a peer's signed block is published only if
-    /// this node has no matching decision. A block whose payload another node holds is left to that node, or to a requested copy.
+    /// Selects the block to publish with the complete signature. The signature does not cover blobs or their proofs, and the decided block
+    /// has the right ones. So a peer's signed block is published only if this node has no matching decision. If another node holds the
+    /// payload, that node publishes, unless this one has requested a copy.
     fn publications(
         &self,
         view: View<'_>,
@@ -143,8 +144,8 @@ impl Steps for Randao {
     }
 }
 
-/// The local beacon node's status of a block's parent. If the announced head is too old to be surely near the tip, its status is
-/// requested like that of any other block, since head events may have stopped.
+/// Returns the local beacon node's status for a block's parent. If the announced head is too old to be certainly near the tip, its status
+/// is requested like any other block's, since head events may have stopped.
 fn parent_status(view: View<'_>, slot: Slot, agreement: &Agreement, parent: &Root) -> Option<BlockStatus> {
     if is_head_old(view, slot) {
         return agreement.own.blocks.get(parent).copied().flatten();

@@ -40,7 +40,7 @@ impl Steps for SyncMessage {
     }
 }
 
-/// The blocks that the validators' complete messages of the slot name.
+/// Returns the block root that each validator's complete sync committee message for the slot signs.
 pub(super) fn signed_blocks(view: View<'_>, slot: Slot) -> BTreeMap<GroupKey, Root> {
     let blocks =
         view.complete(slot, DutyKind::SyncMessage).filter_map(|(assignment, complete)| {

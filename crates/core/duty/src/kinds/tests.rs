@@ -297,7 +297,7 @@ fn what_is_signed_since_gloas_belongs_to_its_slot() {
     }
 }
 
-/// A client that asks for such a duty is refused at once.
+/// A client that requests such a duty is rejected immediately.
 #[test]
 fn nobody_has_a_duty_only_where_the_beacon_node_said_so() {
     let kinds = [
