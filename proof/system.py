@@ -103,7 +103,7 @@ def epoch_of(w: World, m: Term) -> Term:
 
 
 def reach(w: World, t: Term, k: Term) -> Term:
-    """The greatest height that can have been signed by slot t (`FormerSignatures::by`)."""
+    """The greatest height that can have been signed by slot t (`PreviousSignatures::by`)."""
     return choose(k == TARGET, w.epoch(t + 1), t + 1)
 
 
@@ -214,7 +214,7 @@ def tick(w: World, s: State, t: Term) -> Step:
 
 
 def permit(w: World, s: State, n: Term, m: Term) -> Step:
-    """`Engine::ask_permit` and `Ledger::permit`."""
+    """`Engine::request_permit` and `Ledger::permit`."""
     k, is_vote = w.kind(m), w.kind(m) == TARGET
     is_new, is_limited = no(s.record(n, m)), both(s.has_limits(n), no(s.trusts(n)))
 
@@ -228,7 +228,7 @@ def permit(w: World, s: State, n: Term, m: Term) -> Step:
         return implies(both(s.is_exposed(n), is_pledged(s, n, c)), epoch_of(w, m) <= w.begins_after(c))
 
     conditions = [
-        # `History::judge_vote`, `check_not_slashable_with`, `check_vote_floor` and `History::judge_block`.
+        # `History::check_attestation`, `check_not_slashable_with`, `check_vote_floor` and `History::check_block`.
         w.rule("double vote", implies(is_vote, no_record(lambda a: is_double(w, m, a)))),
         w.rule("double block", implies(no(is_vote), no_record(lambda a: is_double(w, m, a)))),
         w.rule("surrounding", no_record(lambda a: surrounds(w, m, a))),
@@ -236,16 +236,16 @@ def permit(w: World, s: State, n: Term, m: Term) -> Step:
         w.rule("source floor", implies(both(is_new, is_vote), w.source(m) >= s.floor(n, SOURCE))),
         w.rule("target floor", implies(both(is_new, is_vote), w.height(m) > s.floor(n, TARGET))),
         w.rule("slot floor", implies(both(is_new, no(is_vote)), w.height(m) > s.floor(n, SLOT))),
-        # `Present::judge`, `Window::admits` and `judge::intrinsic`.
+        # `Present::check`, `Window::admits` and `validation::intrinsic`.
         w.rule("present", w.height(m) <= reach(w, s.now, k)),
         w.rule("deadline", no(is_over(w, s, m))),
         w.rule("earlier source", has_earlier_source(w, m)),
-        # `Clearance::allows`, with `covers` and `FormerSignatures::allow`.
+        # `Clearance::allows`, with `covers` and `PreviousSignatures::allow`.
         w.rule("clearance", either(s.trusts(n), s.has_limits(n))),
         w.rule("stored limit", implies(is_limited, s.stored(n, k) >= reach(w, s.until(n), k))),
         w.rule("source limit", implies(both(is_limited, is_vote), w.source(m) >= reach(w, s.until(n), TARGET) - 1)),
         w.assume("justification", w.every(keeps_source)),
-        # `Ceremony::begin` stores only a complete lock. The others are `Handover::judge` and `Engine::judge_request`.
+        # `Ceremony::begin` stores only a complete lock. The others are `Handover::check` and `Engine::check_request`.
         w.rule("complete lock", s.is_complete(w.lock_of(n))),
         w.rule("promise", implies(s.has_promise(n), epoch_of(w, m) <= s.promise(n))),
         w.rule("wait", no(s.waits(n))),
@@ -358,7 +358,7 @@ def hear(
 
 
 def store_limit(w: World, s: State, n: Term, k: Term) -> Step:
-    """`FormerSignatures::floor_in` and `Trust::take_floors`. The limit of the source is never stored."""
+    """`PreviousSignatures::floor_in` and `Trust::take_floors`. The limit of the source is never stored."""
     height = reach(w, s.until(n), k)
     after = reconciled(w, s, n, lambda part: choose(part == k, height, s.top(n, part)))
     return [s.has_limits(n), either(k == TARGET, k == SLOT)], replace(after, stored=put(s.stored, (n, k), height))
@@ -467,7 +467,7 @@ def see_quiet_chain(w: World, s: State, n: Term) -> Step:
         return implies(both(w.lock_of(n) == w.lock_of(own), n != own), no(s.has_promise(n)))
 
     return [
-        # `RestoredShares::judge`. The old ledger of an operator that has switched keeps its promise.
+        # `RestoredShares::assess`. The old ledger of an operator that has switched keeps its promise.
         w.rule("unpromised peers", w.every(is_unpromised)),
         w.assume("surviving promise", implies(s.has_ended(w.lock_of(n)), no(w.every(is_unpromised)))),
     ], replace(s, waits=put(s.waits, (n,), False))

@@ -289,7 +289,7 @@ fn of_lives() -> Vec<Case> {
             test(lives::a_removal_completes_no_exit),
             Panics("ExitHasConsent"),
         ),
-        of("reconfiguration::VoidEndsAreForgotten", test(lives::a_void_end_stays_void), Panics("TrueEnd")),
+        of("reconfiguration::VoidEndsAreForgotten", test(lives::a_void_end_stays_void), Panics("TrueReplacement")),
     ]
 }
 

@@ -7,11 +7,11 @@ import { showBanner, showOverview } from "./dashboard/overview.js";
 import { fill, moment, operatorName, second, setStatus, status, timeOf } from "./dashboard/parts.js";
 import { showValidators } from "./dashboard/validators.js";
 
-// How long an answer may take, and an event beyond its slot.
-const PATIENCE_MS = 6000;
+// How long a response may take, and an event beyond its slot.
+const TIMEOUT_MS = 6000;
 
-export function show(told) {
-  setStatus(told);
+export function show(received) {
+  setStatus(received);
   const { operator, cluster, network, version, commit } = status.node;
   document.body.className = "";
   fill("name", [cluster, operatorName(operator)].filter(Boolean).join(" · ") || "Phalanx");
@@ -43,11 +43,11 @@ function listen() {
 async function load() {
   if (isLoading) return;
   isLoading = true;
-  const get = (path) => fetch(path, { signal: AbortSignal.timeout(PATIENCE_MS) });
+  const get = (path) => fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   try {
-    const answer = await get("status.json?brief=true");
+    const response = await get("status.json?brief=true");
     // A node that waits for its beacon node serves only its readiness.
-    if (answer.ok) show(await answer.json());
+    if (response.ok) show(await response.json());
     else showStale("Not ready", `Reason: ${await (await get("readyz")).text()}.`);
   } catch (error) {
     console.warn(error);
@@ -56,7 +56,7 @@ async function load() {
   isLoading = false;
   // A machine that loses power closes no connection, but a node that lives sends an event in every slot.
   clearTimeout(watchdog);
-  watchdog = setTimeout(start, (status?.slot_ms ?? 0) + PATIENCE_MS);
+  watchdog = setTimeout(start, (status?.slot_ms ?? 0) + TIMEOUT_MS);
 }
 
 function start() {

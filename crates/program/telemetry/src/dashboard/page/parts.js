@@ -8,8 +8,8 @@ const SVG = "http://www.w3.org/2000/svg";
 // The latest state of the node.
 export let status = null;
 
-export function setStatus(told) {
-  status = told;
+export function setStatus(received) {
+  status = received;
   status.slot = Number(status.slot);
   for (const duty of status.duties) duty.slot = Number(duty.slot);
 }

@@ -12,10 +12,10 @@ const CREDENTIALS = {
   execution: "0x01: rewards are withdrawn automatically",
   compounding: "0x02: rewards compound",
 };
-const PATIENCE_MS = 6000;
+const TIMEOUT_MS = 6000;
 
 const wanted = { search: "", stage: "", sort: "index", descending: false, page: 0 };
-// The node's latest answer, and the number of the latest request: answers may overtake each other.
+// The node's latest response, and the number of the latest request: responses may overtake each other.
 let page = null;
 let requests = 0;
 // What the page was loaded for. Validators and earnings change once an epoch.
@@ -41,10 +41,10 @@ onButton("list", (value) => {
 async function load() {
   const request = ++requests;
   const query = new URLSearchParams(Object.entries(wanted).filter(([, value]) => value !== ""));
-  const told = await fetch(`validators.json?${query}`, { signal: AbortSignal.timeout(PATIENCE_MS) })
-    .then((answer) => (answer.ok ? answer.json() : null)).catch(() => null);
+  const received = await fetch(`validators.json?${query}`, { signal: AbortSignal.timeout(TIMEOUT_MS) })
+    .then((response) => (response.ok ? response.json() : null)).catch(() => null);
   if (request !== requests) return;
-  page = told;
+  page = received;
   if (page) return showPage();
   loadedFor = "";
   fill("list");
