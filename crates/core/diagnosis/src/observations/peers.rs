@@ -9,6 +9,9 @@ use wire::charon::{Ability, PeerInfo};
 
 use crate::gloas::GapKinds;
 
+/// How long one report can be delayed behind a later one. A report that seems even older shows that the peer's clock was set back.
+const MAX_REORDERING_NS: i64 = 10_000_000_000;
+
 /// The latest report and nickname of each peer. They are kept when the peer disconnects, because the disconnect event may arrive after the
 /// next connection's report. Each new connection requests a new report.
 #[derive(Debug, Default)]
@@ -20,6 +23,9 @@ struct Details {
     program: String,
     sole_relays: Vec<u8>,
     shutdown: Option<Shutdown>,
+    /// When the peer's process started and when it sent the report, in Unix nanoseconds by its own clock.
+    started_at_ns: i64,
+    sent_at_ns: i64,
 }
 
 /// A peer's latest announcement that it is shutting down.
@@ -54,8 +60,17 @@ pub(crate) struct PeerReport {
 }
 
 impl PeerReports {
-    /// Records what a peer reports about itself.
+    /// Records what a peer reports about itself, unless a later report has already arrived. Responses and announcements use separate
+    /// streams, so they can overtake each other.
     pub fn insert(&mut self, peer: PeerIndex, info: &PeerInfo) {
+        let is_outdated = self.0.get(&peer).is_some_and(|(_, latest)| {
+            let age_ns = latest.sent_at_ns.saturating_sub(info.sent_at_ns);
+            latest.started_at_ns == info.started_at_ns && (1..=MAX_REORDERING_NS).contains(&age_ns)
+        });
+        if is_outdated {
+            return;
+        }
+
         let root = |bytes: &[u8]| bytes.try_into().map_or(Root::ZERO, Root);
         let report = PeerReport {
             lock_hash: root(&info.lock_hash),
@@ -78,6 +93,8 @@ impl PeerReports {
             program,
             sole_relays: info.sole_relays.clone(),
             shutdown: self.shutdown(peer),
+            started_at_ns: info.started_at_ns,
+            sent_at_ns: info.sent_at_ns,
         };
         self.0.insert(peer, (report, details));
     }
@@ -142,6 +159,31 @@ pub(crate) fn program(name: &str, version: &str, commit: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_overtaken_report_is_ignored_but_not_one_after_a_restart_or_a_clock_step() {
+        const SENT_NS: i64 = 100_000_000_000;
+        let report = |started_at_ns, sent_at_ns, ability| PeerInfo {
+            started_at_ns,
+            sent_at_ns,
+            ability: Some(ability),
+            ..PeerInfo::default()
+        };
+
+        for (started_at_ns, sent_at_ns, expected) in [
+            (1, SENT_NS - 1, Ability::Signs),
+            (1, SENT_NS + 1, Ability::Waits),
+            (2, SENT_NS - 1, Ability::Waits),
+            (1, SENT_NS - MAX_REORDERING_NS - 1, Ability::Waits),
+        ] {
+            let mut reports = PeerReports::default();
+            reports.insert(PeerIndex(1), &report(1, SENT_NS, Ability::Signs));
+            reports.insert(PeerIndex(1), &report(started_at_ns, sent_at_ns, Ability::Waits));
+
+            let ability = reports.get(PeerIndex(1)).and_then(|report| report.ability);
+            assert_eq!(ability, Some(expected), "{started_at_ns} {sent_at_ns}");
+        }
+    }
 
     #[test]
     fn a_program_is_named_with_what_is_known_of_its_version_and_nothing_else() {

@@ -72,9 +72,17 @@ impl LocalPeerInfo {
     }
 
     fn now(&self) -> Frame {
-        let info = PeerInfo { sent_at_ns: now_ns(), ..self.0.lock().clone() };
+        let mut info = self.0.lock();
+        info.sent_at_ns = next_timestamp(info.sent_at_ns, now_ns());
         Frame::new(&info.encode())
     }
+}
+
+/// Peers order a node's reports by their timestamps, so two reports must differ even on a coarse clock. A clock that is set back is
+/// followed, because peers also compare the timestamp with their own clocks.
+fn next_timestamp(previous_ns: i64, now_ns: i64) -> i64 {
+    const MAX_ADJUSTMENT_NS: i64 = 1_000_000;
+    if (0..MAX_ADJUSTMENT_NS).contains(&(previous_ns - now_ns)) { previous_ns + 1 } else { now_ns }
 }
 
 /// Peers refuse a hash that is neither 7 hex digits nor `unknown`.
@@ -216,6 +224,13 @@ fn clock_offset_ns(sent_at_ns: i64, now_ns: i64, round_trip: Duration) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn timestamps_increase_on_a_coarse_clock_and_follow_one_that_is_set_back() {
+        assert_eq!(next_timestamp(5, 9), 9);
+        assert_eq!(next_timestamp(next_timestamp(9, 9), 9), 11);
+        assert_eq!(next_timestamp(2_000_000, 9), 9);
+    }
 
     #[test]
     fn the_responses_way_is_half_the_round_trip() {
