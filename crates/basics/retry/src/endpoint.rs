@@ -85,6 +85,14 @@ struct Request {
     backoff_until: Duration,
 }
 
+impl Request {
+    /// When to hedge again at an endpoint that may just be slow: at 3, 9, 27… times the delay of the first hedge. Such an endpoint processes
+    /// every copy, which delays the requests that follow.
+    fn sparse_hedge_time(&self, latest: Sent) -> Duration {
+        latest.at + 2 * latest.at.saturating_sub(self.main.at)
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     at: Duration,
@@ -147,7 +155,11 @@ impl EndpointState {
             (Some(due), _) => (due, Next::Send),
             (None, Some(overtaken_at)) => (overtaken_at + timeout, Next::Replace),
             (None, None) => {
-                ((latest.at.max(queue.last_response_at) + timeout).max(queue.next_hedge_at), Next::Send)
+                let mut due = (latest.at.max(queue.last_response_at) + timeout).max(queue.next_hedge_at);
+                if !queue.is_losing_requests(now) {
+                    due = due.max(request.sparse_hedge_time(latest));
+                }
+                (due, Next::Send)
             }
         };
         let is_first = request.failures == 0 && request.hedges == 0;
@@ -179,7 +191,7 @@ impl EndpointState {
         let is_slow =
             |queue: &Queue| queue.longest_gap > interval && now < queue.last_response_at + SLOWNESS_LASTS;
         if self.queues.values().any(is_slow) {
-            return Some(latest.at + 2 * latest.at.saturating_sub(request.main.at));
+            return Some(request.sparse_hedge_time(latest));
         }
         Some(latest.at + interval)
     }
@@ -202,7 +214,7 @@ impl EndpointState {
         let queue = self.queues.entry(kind).or_default();
         queue.note_response(sent.at, request.was_alone, now);
         if by == Try::Hedge {
-            queue.note_lost_request();
+            queue.note_lost_request(now);
         }
 
         let of_kind = self.requests.values_mut().filter(|other| other.policy.kind == kind);

@@ -15,6 +15,9 @@ const RESPONSES_PER_PROBE_INTERVAL: u32 = 30;
 /// than a stall.
 const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
+/// How long a lost request is remembered. A signer with a single validator gets one request per epoch.
+const LOSS_MEMORY: Duration = Duration::from_secs(800);
+
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     pub(crate) last_response_at: Duration,
@@ -26,6 +29,8 @@ pub(crate) struct Queue {
     probe_interval: Option<Duration>,
     /// How many more probe intervals pass before they start doubling again.
     steady_intervals: u32,
+    /// When a request was last found to be lost.
+    lost_at: Duration,
     /// The earliest time for the next retry. While requests of this kind are failing, they are retried one at a time.
     pub(crate) next_try_at: Option<Duration>,
 }
@@ -42,17 +47,24 @@ impl Queue {
     }
 
     /// Notes that a hedge got the response while the original request was still pending.
-    pub(crate) fn note_lost_request(&mut self) {
+    pub(crate) fn note_lost_request(&mut self, now: Duration) {
         self.steady_intervals = STEADY_INTERVALS_AFTER_LOSS;
+        self.lost_at = now;
+    }
+
+    /// Whether silence more likely means a lost request than a slow endpoint.
+    pub(crate) fn is_losing_requests(&self, now: Duration) -> bool {
+        self.steady_intervals > 0 && now < self.lost_at + LOSS_MEMORY
     }
 
     pub(crate) fn note_hedge(&mut self, now: Duration) {
         let delay = self.probe_interval.unwrap_or(Duration::MAX).min(MAX_PROBE_INTERVAL);
         self.next_hedge_at = now + delay;
 
-        match self.steady_intervals.checked_sub(1) {
-            Some(left) => self.steady_intervals = left,
-            None => self.probe_interval = Some(2 * delay),
+        if self.is_losing_requests(now) {
+            self.steady_intervals -= 1;
+        } else {
+            self.probe_interval = Some(2 * delay);
         }
     }
 }
