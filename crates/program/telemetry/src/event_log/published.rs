@@ -11,7 +11,7 @@ use crate::metrics::delay_ms;
 /// Log filters and the JSON log know this module by this name.
 const LOG_TARGET: &str = "telemetry::notices::published";
 
-/// An INFO line resets the suppression of repeated warnings in its topic, so these frequent lines have a topic of their own.
+/// An INFO line resets the suppression of repeated warnings in its topic, so the frequent attestation lines have a topic of their own.
 const TOPIC: &str = "duty";
 
 /// Collects the results of single validators into the lines that operators watch for.
@@ -68,7 +68,7 @@ impl PublishedLog {
             {
                 tracing::info!(
                     target: LOG_TARGET,
-                    topic = TOPIC,
+                    topic = "tracker",
                     slot = duty.slot.0,
                     validator = index_of(key).map(|index| index.0),
                     operators = %list(operators(report)),
@@ -250,6 +250,6 @@ mod tests {
         let lines = logged(|scene| scene.finish(DutyKind::Proposer, &[0, 1, 3], None));
 
         let fields = "slot=5 validator=42 operators=[0, 1, 3] delay_ms=4140 duty=5/proposer";
-        assert_eq!(lines, [format!("INFO Published block topic=duty {fields} key={KEY}")]);
+        assert_eq!(lines, [format!("INFO Published block topic=tracker {fields} key={KEY}")]);
     }
 }
