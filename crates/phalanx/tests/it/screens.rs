@@ -61,6 +61,18 @@ fn status_has_a_headline_each_problem_once_the_key_figures_and_the_operators() {
 }
 
 #[test]
+fn status_counts_the_recent_blocks_once_one_is_missed() {
+    let mut reported = status("cluster-down");
+    reported["duties"][1]["kind"] = json!("proposer");
+    assert!(
+        with_status(reported.clone(), &["status"]).stdout.contains("Last epochs   1 of 2 attestations\n")
+    );
+
+    reported["duties"][0]["kind"] = json!("proposer");
+    assert!(with_status(reported, &["status"]).stdout.contains("Last epochs   1 of 2 blocks\n"));
+}
+
+#[test]
 fn verbose_status_adds_the_other_sections() {
     assert_screen(
         "cluster-down-verbose",

@@ -108,10 +108,16 @@ fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, Str
 
     // The day's figures lag by two epochs, so they would hide an outage that has just begun.
     let last_day = figures.earnings.as_ref().and_then(|earnings| last_day(earnings, status));
-    let (done, due) = recent_attestations(status);
+    let mut recent = Vec::new();
+    let (done, due) = recent_duties(status, "attester");
     if due > 0 && (last_day.is_none() || done < due) {
-        rows.push(("Last epochs", format!("{done} of {}", count(due, "attestation"))));
+        recent.push(format!("{done} of {}", count(due, "attestation")));
     }
+    let (done, due) = recent_duties(status, "proposer");
+    if done < due {
+        recent.push(format!("{done} of {}", count(due, "block")));
+    }
+    rows.push(("Last epochs", recent.join(", ")));
     rows.extend(last_day.map(|text| ("Last 24 h", text)));
 
     if verdict.state != ClusterState::Idle || status.next.attestation.is_some() {
@@ -175,9 +181,9 @@ fn percent(part: i128, all: i128) -> String {
 }
 
 /// How many attestations of the last epochs succeeded, and of how many the outcome is known.
-fn recent_attestations(status: &NodeStatus) -> (usize, usize) {
+fn recent_duties(status: &NodeStatus, kind: &str) -> (usize, usize) {
     let (mut done, mut due) = (0_usize, 0_usize);
-    for duty in status.duties.iter().filter(|duty| duty.kind == "attester") {
+    for duty in status.duties.iter().filter(|duty| duty.kind == kind) {
         if matches!(duty.outcome, Outcome::Done | Outcome::Part | Outcome::Missed) {
             let succeeded = duty.done.min(duty.expected).saturating_sub(duty.left_out.unwrap_or(0));
             (done, due) = (done.saturating_add(succeeded), due.saturating_add(duty.expected));
