@@ -134,7 +134,7 @@ pub(crate) struct Settings {
     /// The settings that count.
     pub(crate) taken: Vec<Setting>,
     /// Flags that were given empty. They hide what variables and files say.
-    emptied: Vec<String>,
+    emptied: Vec<Setting>,
     /// Switches and positional arguments.
     other_words: Vec<OsString>,
     /// The configuration files that were read.
@@ -354,7 +354,7 @@ impl Settings {
 
     /// Whether an earlier source has the last word on the flag.
     fn is_settled(&self, name: &str) -> bool {
-        self.get(name).is_some() || self.emptied.iter().any(|empty| empty == name)
+        self.get(name).is_some() || self.emptied.iter().any(|empty| empty.name == name)
     }
 
     /// The values of a flag that may have been repeated, as one list.

@@ -148,7 +148,7 @@ impl Settings {
         });
         let is_deliberate = is_replaced
             || name == ENDPOINTS
-            || self.emptied.iter().any(|emptied| emptied == name)
+            || self.emptied.iter().any(|emptied| emptied.name == name)
             || self.last_start.from_files.contains(name);
 
         !is_deliberate && !self.is_in_effect(flag, name, value, directory)
@@ -223,7 +223,11 @@ impl Settings {
 
         let mut start = self.to_save(&directory);
         self.comment_out_outdated_lines(&directory);
-        self.migrate(&mut start, &directory);
+        if self.unmigrated.is_empty() {
+            self.postpone_migration(&mut start);
+        } else {
+            self.migrate(&mut start, &directory);
+        }
 
         // A file that is mounted by itself is overwritten in place, and would keep its mode. Mostly there is none yet.
         let _ = std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600));

@@ -10,7 +10,7 @@ use toml::{Spanned, Value};
 
 use super::file::{flag_name, quoted};
 use super::last_start::migrated_lines::{MARK, checksum, without_machine_addresses};
-use super::last_start::record::mark_restored;
+use super::last_start::record::{mark_restored, with_unmigrated_flags};
 use super::value::is_path;
 use crate::arguments::Arguments;
 
@@ -26,17 +26,44 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     for name in [names::CONFIGURATION, names::LAST_START] {
         let Some(bytes) = backup.file(name) else { continue };
         let text = cluster::text::decode(bytes).ok();
-        let (mut text, lost) = match text.and_then(|text| adapted(&text, |flag| place_of(flag, backup))) {
+        let (text, lost) = match text.and_then(|text| adapted(&text, |flag| place_of(flag, backup))) {
             Some((text, lost)) => (text, lost),
             None => (String::new(), vec!["the content (invalid TOML)".to_owned()]),
         };
         warnings.extend(lost.iter().map(|what| format!("{name}: {what} was not restored")));
-        if name == names::LAST_START {
-            mark_restored(&mut text);
-        }
         backup.replace(name, text.into_bytes());
     }
+
+    let text_of = |name| backup.file(name).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    let (mut own, mut last_start) = (text_of(names::CONFIGURATION), text_of(names::LAST_START));
+    let lost = unmigrate_addresses(own.as_mut(), last_start.as_mut());
+    warnings.extend(lost.iter().map(|what| format!("{}: {what} was not restored", names::CONFIGURATION)));
+    last_start.iter_mut().for_each(mark_restored);
+    for (name, text) in [(names::CONFIGURATION, own), (names::LAST_START, last_start)] {
+        if let Some(text) = text {
+            backup.replace(name, text.into_bytes());
+        }
+    }
     warnings
+}
+
+/// Moves the migrated addresses from `phalanx.toml` back into `last-start.toml`. As in 0.7.0, a plain `up` then reuses them, and one that
+/// names a beacon node does not, because it may run on another machine. Returns the flags that could not be moved.
+pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {
+    let Some(own) = own else { return Vec::new() };
+    let (text, addresses) = without_machine_addresses(own);
+    *own = text;
+    if addresses.is_empty() {
+        return Vec::new();
+    }
+
+    if let Some(last_start) = last_start
+        && let Some(text) = with_unmigrated_flags(last_start, &addresses)
+    {
+        *last_start = text;
+        return Vec::new();
+    }
+    addresses.into_keys().collect()
 }
 
 /// Where the restored directory has the file that this flag names.
@@ -50,13 +77,14 @@ fn place_of(flag: &str, backup: &Backup) -> Option<String> {
     }
 }
 
-/// The text with all paths inside the directory and no migrated address of the old machine, and the keys that had to go. Comments and order stay.
+/// The text with all paths inside the directory, and the keys that had to go. Comments and order stay.
 pub(super) fn adapted(
     text: &str,
     place_of: impl Fn(&str) -> Option<String>,
 ) -> Option<(String, Vec<String>)> {
     // As when the file is read.
-    let (mut text, mut lost) = without_machine_addresses(&text.replace('\u{7f}', "\\u007f"));
+    let mut text = text.replace('\u{7f}', "\\u007f");
+    let mut lost = Vec::new();
     let table: BTreeMap<Spanned<String>, Spanned<Value>> = toml::from_str(&text).ok()?;
     let mut table: Vec<_> = table.into_iter().collect();
     table.sort_by_key(|(key, _)| std::cmp::Reverse(key.span().start));

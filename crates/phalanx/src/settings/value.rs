@@ -136,7 +136,7 @@ impl Settings {
                 return Err(wrong_usage(error));
             }
 
-            self.emptied.push(setting.name.clone());
+            self.emptied.push(setting.clone());
             // This is the manual's way to leave the signing to another program.
             if name == "validator-keys-dir" {
                 return Ok(());

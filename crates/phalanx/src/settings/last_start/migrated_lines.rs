@@ -4,7 +4,7 @@
 //! Such a line ends in a comment with checksums: of its own value, and of the settings that it depended on when it was written. So the
 //! line carries its own conditions, and they hold after a crash, after a downgrade, and in a read-only file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use clap::Arg;
@@ -13,7 +13,7 @@ use store::names;
 use super::migration::{COUNTS, DEPENDENTS, MACHINE, read_for_update, write_private};
 use crate::settings::beacon_nodes::{ENDPOINTS, FALLBACKS, HEADERS, SPARES};
 use crate::settings::file::{self, quoted};
-use crate::settings::{Setting, Settings};
+use crate::settings::{Origin, Setting, Settings};
 
 pub(in crate::settings) const MARK: &str = " # migrated: ";
 
@@ -33,6 +33,7 @@ pub(in crate::settings) struct Deferred {
 /// A migrated line that the operator has not edited.
 struct Line<'a> {
     name: String,
+    value: String,
     assignment: &'a str,
     checksums: &'a str,
 }
@@ -41,21 +42,17 @@ impl Line<'_> {
     fn parse(text: &str) -> Option<Line<'_>> {
         let (assignment, checksums) = text.rsplit_once(MARK)?;
         let (name, value) = file::parse_toml(Path::new(""), assignment, &mut Vec::new()).ok()?.pop()?;
-        checksums.starts_with(&checksum(&name, &value)).then_some(Line { name, assignment, checksums })
+        checksums.starts_with(&checksum(&name, &value)).then_some(Line { name, value, assignment, checksums })
     }
 }
 
 impl Settings {
     /// Formats a flag for `phalanx.toml`.
     pub(super) fn migrated_line(&self, name: &str, value: &str) -> String {
-        let mut line = format!("{name} = {}", quoted(value));
-        if is_conditional(name) || MACHINE.contains(&name) {
-            let mut checksums = vec![checksum(name, value)];
-            checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
-            checksums.dedup();
-            line = format!("{line}{MARK}{}", checksums.join(" "));
-        }
-        line + "\n"
+        let mut checksums = vec![checksum(name, value)];
+        checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
+        checksums.dedup();
+        format!("{name} = {}{MARK}{}\n", quoted(value), checksums.join(" "))
     }
 
     /// Takes the conditional lines out of a file's settings.
@@ -121,15 +118,29 @@ impl Settings {
         dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has since changed"))
     }
 
+    /// Whether the command line gives this setting another value, or an empty one. 0.7.0 then forgot the value that it had kept.
+    fn overrides(&self, line: &Line, directory: &Path) -> bool {
+        // The line of the beacon nodes only limits who gets the headers.
+        let Some(flag) = self.flag(&line.name).filter(|_| line.name != ENDPOINTS) else { return false };
+        let mut given = self.emptied.iter().chain(self.get(&line.name));
+
+        given.any(|setting| setting.name == line.name && setting.origin == Origin::Flag)
+            && !self.is_in_effect(flag, &line.name, &line.value, directory)
+    }
+
     /// Keeps the lines that this start does not use from coming back.
     pub(super) fn comment_out_outdated_lines(&self, directory: &Path) {
         let own = self.outdated.iter().filter(|setting| setting.origin.is_own_file(directory));
-        let outdated: BTreeSet<String> = own.map(|setting| setting.name.clone()).collect();
+        let mut outdated: BTreeSet<String> = own.map(|setting| setting.name.clone()).collect();
+
+        let path = directory.join(names::CONFIGURATION);
+        let text = file::read(&path).unwrap_or_default();
+        let overridden = text.lines().filter_map(Line::parse).filter(|line| self.overrides(line, directory));
+        outdated.extend(overridden.map(|line| line.name));
         if outdated.is_empty() {
             return;
         }
 
-        let path = directory.join(names::CONFIGURATION);
         let updated = read_for_update(&path)
             .and_then(|text| write_private(&path, &comment_out(&text, |name| outdated.contains(name)).0));
         let (path, flags) = (path.display(), super::flag_list(&outdated));
@@ -144,24 +155,24 @@ impl Settings {
     }
 }
 
-/// Comments out the migrated addresses of the machine that a backup comes from. Returns the text and their names.
-pub(in crate::settings) fn without_machine_addresses(text: &str) -> (String, Vec<String>) {
+/// Comments out the migrated addresses of the machine that a backup comes from. Returns the text, and the addresses by flag name.
+pub(in crate::settings) fn without_machine_addresses(text: &str) -> (String, BTreeMap<String, String>) {
     comment_out(text, |name| MACHINE.contains(&name))
 }
 
 /// The mark goes too, so a line that the operator uncomments is their own.
-fn comment_out(text: &str, is_unwanted: impl Fn(&str) -> bool) -> (String, Vec<String>) {
-    let (mut updated, mut names) = (String::new(), Vec::new());
+fn comment_out(text: &str, is_unwanted: impl Fn(&str) -> bool) -> (String, BTreeMap<String, String>) {
+    let (mut updated, mut removed) = (String::new(), BTreeMap::new());
     for original in text.split_inclusive('\n') {
         match Line::parse(original).filter(|line| is_unwanted(&line.name)) {
             Some(line) => {
                 updated.push_str(&format!("# {}\n", line.assignment));
-                names.push(line.name);
+                removed.insert(line.name, line.value);
             }
             None => updated.push_str(original),
         }
     }
-    (updated, names)
+    (updated, removed)
 }
 
 fn is_conditional(name: &str) -> bool {

@@ -122,6 +122,21 @@ impl Settings {
         ))
     }
 
+    /// Notes which flags of 0.7.0 this start has reused. The first start that names a beacon node still has to migrate them.
+    pub(super) fn postpone_migration(&self, start: &mut LastStart) {
+        let Legacy { flags, own_file, .. } = &self.last_start.legacy;
+        let is_reused = |name: &&String| {
+            self.get(name).is_some_and(|setting| matches!(setting.origin, Origin::LastStart(_)))
+                && *name != ENDPOINTS
+                && !super::CARRIED_OVER.contains(&name.as_str())
+        };
+
+        let flags: BTreeSet<String> = flags.iter().filter(is_reused).cloned().collect();
+        if start.is_by_up && !flags.is_empty() {
+            start.legacy = Legacy { flags, own_file: own_file.clone(), is_restored: false };
+        }
+    }
+
     /// Moves the flags from `start` to the node's `phalanx.toml`. Those that cannot be moved are noted in `start`.
     pub(super) fn migrate(&self, start: &mut LastStart, directory: &Path) {
         let mut flags = start.values.clone();

@@ -55,8 +55,11 @@ impl LastStart {
         if !path.is_file() {
             return Ok(None);
         }
-        let text = file::read(&path)?;
-        let mut values: BTreeMap<_, _> = file::parse_toml(&path, &text, warnings)?.into_iter().collect();
+        LastStart::parse(&path, &file::read(&path)?, warnings).map(Some)
+    }
+
+    fn parse(path: &Path, text: &str, warnings: &mut Vec<String>) -> anyhow::Result<LastStart> {
+        let mut values: BTreeMap<_, _> = file::parse_toml(path, text, warnings)?.into_iter().collect();
 
         // Earlier releases saved `--graffiti=` as an empty value.
         values.retain(|_, value| !value.is_empty());
@@ -72,12 +75,12 @@ impl LastStart {
                 start.is_by_up = command == "up";
                 start.legacy.flags = unmigrated;
             }
-            None => start.read_old_comments(&text),
+            None => start.read_old_comments(text),
         }
         if !start.legacy.flags.is_empty() {
-            start.legacy.read_old_comments(&text);
+            start.legacy.read_old_comments(text);
         }
-        Ok(Some(start))
+        Ok(start)
     }
 
     /// The same for callers that can do without the file: a missing or unreadable one has no values.
@@ -139,6 +142,22 @@ impl Legacy {
             self.own_file.extend(toml::from_str::<BTreeMap<String, String>>(note).unwrap_or_default());
         }
     }
+}
+
+/// Adds flags to the text of a `last-start.toml`, as if 0.7.0 had kept them. Returns `None` if the text is invalid.
+pub(in crate::settings) fn with_unmigrated_flags(
+    text: &str,
+    flags: &BTreeMap<String, String>,
+) -> Option<String> {
+    let mut start = LastStart::parse(Path::new(names::LAST_START), text, &mut Vec::new()).ok()?;
+    for (name, value) in flags {
+        if !start.values.contains_key(name) {
+            start.values.insert(name.clone(), value.clone());
+            start.from_flags.insert(name.clone());
+            start.legacy.flags.insert(name.clone());
+        }
+    }
+    Some(start.to_toml())
 }
 
 /// Marks a file that comes from a backup, so that the old machine's addresses are not migrated.

@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 use crate::settings::beacon_nodes::{ENDPOINTS, FALLBACKS, HEADERS};
+use crate::settings::last_start::record::mark_restored;
 
 const A: &str = "--beacon-node=http://a";
 const B: &str = "--beacon-node=http://b";
@@ -30,8 +31,8 @@ const SERVICE: [&str; 2] = ["--beacon-node=http://a,http://b", "--nickname=anna"
 
 const MOVED: &str = r#"# Flags that Phalanx 0.7.0 kept from earlier starts. Delete a line to turn its setting off.
 beacon-node-quorum = "2" # migrated: 610e2b91 f94d2205 e04d1354 276d4fdb
-graffiti = "say \"hi\""
-slashing-ledger-file = "./ledger"
+graffiti = "say \"hi\"" # migrated: 4b7ab5cf
+slashing-ledger-file = "./ledger" # migrated: c32211ea
 "#;
 
 struct Node {
@@ -412,26 +413,49 @@ fn migrated_headers_stay_with_their_beacon_nodes_after_an_edit_and_in_a_named_fi
 }
 
 #[test]
-fn a_restore_drops_the_migrated_addresses_of_the_old_machine() {
-    let node = Node::migrated(&[
-        ("p2p-external-ip", "10.9.9.9"),
-        ("monitoring-address", "10.9.9.9:1"),
-        ("web3signer-ca-file", names::LOCK),
-        ("web3signer-url", "http://s"),
-    ]);
-    node.edit("10.9.9.9:1", "127.0.0.1:1");
+fn after_a_restore_only_a_plain_start_reuses_the_migrated_addresses() {
+    for is_plain in [false, true] {
+        let node = Node::migrated(&[
+            ("p2p-external-ip", "10.9.9.9"),
+            ("monitoring-address", "10.9.9.9:1"),
+            ("web3signer-ca-file", names::LOCK),
+            ("web3signer-url", "http://s"),
+        ]);
+        node.edit("10.9.9.9:1", "127.0.0.1:1");
 
-    let place_of = |_: &str| Some(names::KEYSTORES.to_owned());
-    let (text, lost) = moved::adapted(&node.own_text(), place_of).expect("it is TOML");
-    assert_eq!(lost, ["p2p-external-ip"]);
-    fs::write(node.own_file(), text).expect("written");
+        let last_start_file = node.place.path().join(names::LAST_START);
+        let mut last_start = fs::read_to_string(&last_start_file).expect("saved");
+        let place_of = |_: &str| Some(names::KEYSTORES.to_owned());
+        let (mut own, _) = moved::adapted(&node.own_text(), place_of).expect("it is TOML");
+        assert_eq!(moved::unmigrate_addresses(Some(&mut own.clone()), None), ["p2p-external-ip"]);
+        assert_eq!(moved::unmigrate_addresses(Some(&mut own), Some(&mut last_start)), [""; 0]);
+        mark_restored(&mut last_start);
+        fs::write(node.own_file(), own).expect("written");
+        fs::write(last_start_file, last_start).expect("written");
 
-    let settings = node.up(&[A, "--web3signer-url=http://t"]);
-    assert_eq!(
-        (settings.text("p2p-external-ip"), settings.text("monitoring-address")),
-        (None, Some("127.0.0.1:1"))
-    );
-    assert!(node.is_outdated(&settings, "web3signer-ca-file"));
+        if is_plain {
+            assert_eq!(node.up(&[]).text("p2p-external-ip"), Some("10.9.9.9"));
+        }
+        let settings = node.up(&[A, "--web3signer-url=http://t"]);
+        assert_eq!(is_dropped(&settings, "p2p-external-ip"), !is_plain);
+        assert_eq!(node.up(&[A]).text("p2p-external-ip"), is_plain.then_some("10.9.9.9"));
+        assert_eq!(settings.text("monitoring-address"), Some("127.0.0.1:1"));
+        assert!(node.is_outdated(&settings, "web3signer-ca-file"));
+    }
+}
+
+#[test]
+fn a_migrated_line_ends_when_a_flag_gives_it_another_value() {
+    for (word, is_kept) in [("--graffiti=", false), ("--graffiti=other", false), ("--graffiti=old", true)] {
+        let node = Node::migrated(&[("graffiti", "old"), ("builder-api", "true")]);
+        node.resolve("config check", &[A, word]);
+        assert_eq!(node.up(&[A]).text("graffiti"), Some("old"));
+
+        node.up(&[A, word, "--builder-api"]);
+        let settings = node.up(&[A]);
+        assert_eq!(settings.text("graffiti"), is_kept.then_some("old"), "{word}");
+        assert!(settings.given("builder-api").is_some());
+    }
 }
 
 #[test]
@@ -454,17 +478,24 @@ fn what_0_7_would_have_dropped_is_not_migrated() {
 }
 
 #[test]
-fn nothing_is_migrated_from_0_6_or_by_a_plain_start() {
+fn nothing_is_migrated_from_0_6() {
     let of_0_6: Vec<&str> = OF_0_7.lines().filter(|line| !line.starts_with("# From flags")).collect();
     let node = Node::with(&[(names::LAST_START, &of_0_6.join("\n"))]);
     let settings = node.up(&SERVICE);
     assert!(settings.given("notify").is_some() && is_dropped(&settings, "graffiti"));
     assert!(!node.own_file().exists());
+}
 
+#[test]
+fn plain_starts_only_postpone_the_migration() {
     let node = Node::with(&[(names::LAST_START, OF_0_7)]);
-    assert!(node.up(&[]).given("graffiti").is_some());
-    assert!(is_dropped(&node.up(&SERVICE), "graffiti"));
-    assert!(!node.own_file().exists());
+    for words in [&["--log-level=debug"][..], &[]] {
+        assert!(node.up(words).given("graffiti").is_some());
+        assert!(!node.own_file().exists());
+    }
+
+    assert!(is_dropped(&node.up(&SERVICE), "log-level"));
+    assert_eq!(node.own_text(), MOVED);
 }
 
 #[test]
