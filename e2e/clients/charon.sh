@@ -7,6 +7,7 @@
 #   SIZES              numbers of validators that compare runs with (default: 64 200 500)
 #   SYNC               sync committee duties in compare: none, as for most mainnet clusters (default); or nearly all validators, each
 #                      in one subcommittee (one) or in several (several)
+#   CLUSTERS           the clusters of compare: mixed gives the resources, the others the latencies (default: mixed phalanx charon)
 #   LOG_LEVEL          log level of both programs in compare (default: info)
 #   EXTRA              more flags of phalanx devnet, such as --slot-ms 12000 for other slots than of 6 s; Charon takes whole seconds
 #   PORT               Charon's relay listens on this port and the next (default: 3641)
@@ -71,7 +72,7 @@ compare() {
   [[ $sync =~ ^(none|one|several)$ ]] || { echo "SYNC must be none, one or several" >&2; exit 2; }
   local -A foreign=([mixed]="2,3" [charon]="1,2,3")
   for size in ${SIZES:-64 200 500}; do
-    for each in mixed phalanx charon; do
+    for each in ${CLUSTERS:-mixed phalanx charon}; do
       local -a flags=(--log-level "$level")
       [ "$sync" != none ] || flags+=(--no-sync-duties)
       [ "$sync" != several ] || several=$size
@@ -90,7 +91,7 @@ compare() {
         own = name[i] ~ /charon/ ? "charon" : "phalanx"
         printf "%10s  %-18s %s  %s   %s\n", size, name[i], used[i], late[own, "attestations"], late[own, "proposals"]
       } }
-    ' "$dir/$size-mixed.out" "$dir/$size-phalanx.out" "$dir/$size-charon.out"
+    ' "$dir/$size"-*.out
   done
 }
 
