@@ -43,8 +43,8 @@ declare -A inputs=(
   [mutants]="$program_and_tests xtask .ci/mutants"
 )
 
-# The previous release, 0.6.0.
-released_commit=49037a91
+# The previous release, 0.7.0.
+released_commit=479c7cf0
 
 # Every run of `cargo xtask dist` empties its directory, so the steps test a copy of the packages.
 packed=target/checked-packages
