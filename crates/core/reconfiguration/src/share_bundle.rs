@@ -1,8 +1,8 @@
-//! A *parcel* is an encrypted copy of a node's new key shares (docs/protocol/recovery.md). The node's peers store the parcel. Only the
-//! node's earlier backups hold the decryption key.
+//! A *share bundle* is an encrypted copy of a node's new key shares (docs/protocol/recovery.md). The node's peers store the bundle. Only
+//! the node's earlier backups hold the decryption key.
 //!
-//! A parcel also names the epoch after which its shares take over. The node signs the whole parcel. So a peer can withhold a parcel, but
-//! cannot forge it or change that epoch.
+//! A bundle also states the epoch after which its shares take over. The node signs the whole bundle, so a peer can withhold it, but cannot
+//! forge it or change that epoch.
 
 use cluster::hash::hash_bytes;
 use cluster::{Lock, NodeKey, NodePublicKey};
@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::replacement::{LockSummary, ReplacementProofs};
 
-/// The domain separator of a parcel's signature.
+/// The domain separator for share bundle signatures.
 const DOMAIN: &[u8] = b"phalanx parcel 1";
 
-/// The maximum size of a parcel's JSON, which is enough for 30,000 validators.
+/// The maximum size of a share bundle's JSON, which is enough for 30,000 validators.
 pub const MAX_BYTES: usize = 2_000_000;
 
 /// The maximum number of recovery keys that a node keeps. It keeps the keys of its first backup and of its latest backups.
 const MOST_KEYS: usize = 16;
 
-/// A lock's place in the sequence of its cluster's locks.
+/// Identifies a cluster lock and orders it relative to the cluster's other locks.
 ///
 /// A change either replaces the key shares or adds validators. So a newer lock has a later `last_old_epoch`, or the same epoch and more
 /// validators.
@@ -47,8 +47,8 @@ impl Generation {
         }
     }
 
-    /// Whether a node may switch from `present` to `self`. `present_expiry` is the last epoch in which the present key shares may sign, if
-    /// that epoch is proven.
+    /// Whether a node may switch from its current generation, `present`, to `self`. `present_expiry` is the last epoch in which the current
+    /// key shares may sign, if that epoch is proven.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
@@ -63,14 +63,13 @@ impl Generation {
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
-    /// Chooses the newest usable parcel for a restored node. A *parcel* is an encrypted copy of a node's key shares, stored by a peer.
-    /// `offered` lists the parcels that one peer holds for the restored node.
+    /// Chooses the newest usable share bundle for a restored node. `offered` lists the bundles that one peer holds for that node.
     ///
-    /// `self` is the generation of the restored lock. Returns `None` if there is neither a newer parcel nor a proof that this lock was
+    /// `self` is the generation of the restored lock. Returns `None` if there is neither a newer bundle nor a proof that this lock was
     /// replaced.
     ///
     /// # Errors
-    /// The reason why this peer's parcels cannot be used.
+    /// The reason why this peer's bundles cannot be used.
     pub fn choose(
         &self,
         offered: &[Label],
@@ -81,8 +80,8 @@ impl Generation {
         let newest = usable.max_by_key(|generation| (generation.last_old_epoch, generation.validators));
         let proven_change = proofs.replacement();
         if proven_change.is_none() {
-            // A newer parcel alone proves nothing. Its key shares may come from an abandoned ceremony. The cluster would then still sign
-            // with the restored shares.
+            // A newer bundle alone proves nothing. Its key shares may come from an abandoned ceremony, in which case the cluster still
+            // signs with the restored shares.
             if newest.is_some() {
                 return Err("the peer has a share bundle, but no proof that the cluster has changed");
             }
@@ -98,7 +97,7 @@ impl Generation {
     }
 }
 
-/// The public key of a backup.
+/// The public key of a backup. Share bundles are encrypted to it, so that a node restored from that backup can decrypt them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryKey {
     /// The public key, as a recipient string of the age encryption format.
@@ -107,7 +106,7 @@ pub struct RecoveryKey {
     pub lock: Root,
 }
 
-/// The public keys of a node's backups, the oldest first. Only `phalanx backup` adds a key. Keys never come from peers or parcels.
+/// The public keys of a node's backups, oldest first. Only `phalanx backup` adds a key. Keys never come from peers or share bundles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryKeys(Vec<RecoveryKey>);
 
@@ -126,14 +125,14 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the recipients of the parcel that holds `lock`'s key shares: one public key per backup.
+    /// Returns the recipients of the share bundle for `lock`: one public key per backup.
     ///
     /// Backups of `lock` itself are normally left out. They already hold these shares, protected by the keystores' passphrase. A thief who
-    /// stole such a backup could otherwise open the parcel, and so bypass the passphrase.
+    /// stole such a backup could otherwise decrypt the bundle, and so bypass the passphrase.
     ///
-    /// There is one exception: a parcel already exists, and the keys of all backups of other locks have been dropped from this list. Those
-    /// backups can still open the existing parcel, so it must be replaced. The new parcel is encrypted to the backups of `lock`, because no
-    /// others remain.
+    /// There is one exception: a bundle already exists, and the keys of all backups of other locks have been dropped from this list. Those
+    /// backups can still decrypt the existing bundle, so it must be replaced. The new bundle is encrypted to the backups of `lock`, because
+    /// no others remain.
     pub fn recipients(&self, lock: Root, has_bundle: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_bundle = has_bundle && !has_backup_of_other_lock;
@@ -144,36 +143,36 @@ impl RecoveryKeys {
             .collect()
     }
 
-    /// Returns the JSON of the file of recovery keys.
+    /// Serializes the recovery keys as JSON, for storing on disk.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(self).expect("texts always make JSON")
     }
 }
 
-/// Hashes a list of recovery keys. A parcel's label uses this hash to identify the parcel's recipients.
+/// Hashes a list of recovery keys. A share bundle's label uses this hash to identify the bundle's recipients.
 pub fn recipients_hash(recipients: &[&str]) -> Root {
     Root(hash_bytes(recipients.join(" ").as_bytes()))
 }
 
-/// The unencrypted header of a parcel.
+/// The unencrypted header of a share bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Label {
-    /// Identifies the cluster lock of the parcel's key shares. Also gives that lock's place in the sequence of the cluster's locks.
+    /// Identifies the cluster lock that the bundle's key shares belong to, and orders it relative to the cluster's other locks.
     pub generation: Generation,
-    /// The node whose key shares the parcel contains.
+    /// The node whose key shares the bundle contains.
     pub node: NodePublicKey,
     /// The size of the lock's file. A node that fetches the lock from a peer downloads at most twice this many bytes.
     pub lock_bytes: usize,
-    /// A hash of the recovery keys that can decrypt the parcel.
+    /// A hash of the recovery keys that can decrypt the bundle.
     pub recipients: Root,
 }
 
 impl Label {
-    /// Whether a node should keep the parcel with this label. `present` and `next` are the node's locks. `all` lists the parcels that the
-    /// node stores.
+    /// Whether a node should keep the share bundle with this label. `present` and `next` are the node's current and next locks. `all` lists
+    /// the bundles that the node stores.
     ///
-    /// A parcel for a former lock might be the only backup of the sender's key shares. So it is kept until the sender sends a parcel for
-    /// the present lock, or leaves the cluster.
+    /// A bundle for a previous lock might be the only backup of the sender's key shares. So it is kept until the sender sends a bundle for
+    /// the current lock, or leaves the cluster.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));
         let is_senders_only_backup = present.nodes.contains(&self.node) && !is_replaced;
@@ -181,20 +180,20 @@ impl Label {
         is_for_present_or_next_lock || is_senders_only_backup
     }
 
-    /// Whether the parcel belongs to this lock, and to one of the lock's operators.
+    /// Whether the share bundle belongs to `lock`, and to one of that lock's operators.
     pub fn is_of(&self, lock: &LockSummary) -> bool {
         self.generation.lock == lock.hash && lock.nodes.contains(&self.node)
     }
 }
 
-/// A parcel that is signed by the node named in its label. Its JSON is the same on the wire and on disk.
+/// An encrypted copy of a node's key shares, signed by that node. Its JSON is the same on the wire and on disk.
 ///
 /// Deserializing verifies the signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Unverified")]
 pub struct ShareBundle(Unverified);
 
-/// The fields of a parcel. The signature may be invalid.
+/// The fields of a share bundle whose signature may not have been verified yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Unverified {
     label: Label,
@@ -217,23 +216,23 @@ impl TryFrom<Unverified> for ShareBundle {
 }
 
 impl ShareBundle {
-    /// Signs encrypted shares. `key` must belong to the node that `label` names.
+    /// Creates a bundle by signing the label and the encrypted shares. `key` must belong to `label.node`.
     pub fn sign(label: Label, content: Vec<u8>, key: &NodeKey) -> ShareBundle {
         ShareBundle(Unverified { signature: key.sign(&digest(&label, &content)).to_vec(), label, content })
     }
 
-    /// Parses a parcel and verifies its signature. Returns `None` for a damaged parcel or other data. Still accepts a parcel if an editor
-    /// or a mail program has changed its text encoding.
+    /// Parses a share bundle and verifies its signature. Returns `None` for a corrupt bundle or other data. Still accepts a bundle if an
+    /// editor or a mail program has changed its text encoding.
     pub fn parse(json: &[u8]) -> Option<ShareBundle> {
         cluster::text::from_json(json).ok()
     }
 
-    /// Returns the parcel as JSON.
+    /// Serializes the bundle as JSON.
     pub fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a parcel always makes JSON")
     }
 
-    /// Returns the parcel's unencrypted header.
+    /// Returns the bundle's unencrypted header.
     pub fn label(&self) -> Label {
         self.0.label
     }

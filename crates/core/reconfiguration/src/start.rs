@@ -10,18 +10,18 @@ use qbft::Time;
 
 use crate::node_state::{NodeState, Phase, UnusedShares, Watch};
 
-/// What a start does before it reads the key shares.
+/// What a starting node does before it loads its key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstAction {
     /// The operator has left the cluster, so the node archives its key shares and does not run.
     Refuse,
     /// The node first switches to its next lock, and then runs.
     Switch,
-    /// The node runs with its present lock.
+    /// The node runs with its current lock.
     Run,
 }
 
-/// The state of the next lock when the node starts.
+/// The state of the cluster lock that a node has yet to switch to, as found at startup.
 #[derive(Clone, Copy, Debug)]
 pub struct PendingLock {
     /// The last epoch of the old shares; `None` if the lock only adds validators.
@@ -30,7 +30,7 @@ pub struct PendingLock {
     pub is_ceremony_over: bool,
 }
 
-/// Decides what a starting node does first: refuse to run, switch to its next lock, or run with its present lock. `now` is the current
+/// Decides what a starting node does first: refuse to run, switch to its next lock, or run with its current lock. `now` is the current
 /// epoch, or `None` while the chain's constants are not known.
 pub fn first_action(
     has_left: bool,
@@ -59,7 +59,7 @@ pub enum FirstUse {
     /// Wait until the given time, when the peers restart with the new key shares. The "unused shares" marker is kept, so that this node
     /// resumes the wait if it restarts earlier.
     WaitUntil(Time),
-    /// The node begins to use the key shares. First it must durably delete the file that marks them as unused. Otherwise, a later start
+    /// The node starts using the key shares. First it must durably delete the file that marks them as unused. Otherwise, a later start
     /// would still treat the shares as unused, and would skip the rollback check.
     Begin {
         /// If `Some`, the node skips the rollback check, and treats this time as its start time. See [`UnusedShares::trusted_since`].

@@ -17,11 +17,12 @@ pub use crate::node_state::UnusedShares;
 /// wait, in epochs.
 const CEREMONY_WAIT_EPOCHS: u64 = 10;
 
-/// The maximum number of times that a node postpones its restart. A node postpones it when too few other nodes can sign. Without this
-/// limit, a dead peer would block a change for ever.
+/// The maximum number of times that a node postpones its restart because too few other nodes can sign. Without this limit, a dead peer
+/// would block a change forever.
 pub const MAX_POSTPONEMENTS: usize = 2;
 
-/// A node passes over at most so many turns for the sake of proposals. On a test network all blocks may be the cluster's.
+/// The maximum number of restart turns that a node skips to avoid missing a block proposal. The limit is needed because on a test network
+/// the cluster may propose every block.
 pub const MAX_TURNS_LEFT_TO_BLOCKS: usize = 2;
 
 /// Whether a restart at the end of this slot could cost one of the cluster's `proposals`. A restarted node does not vote in the slot in

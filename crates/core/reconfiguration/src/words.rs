@@ -1,4 +1,4 @@
-//! Descriptions of suggestions, shared by the log, the dashboard and the commands.
+//! Human-readable descriptions of suggested cluster changes, shared by the log, the dashboard and the commands.
 
 use cluster::OperatorName;
 use cluster::words::count;

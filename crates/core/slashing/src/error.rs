@@ -1,33 +1,33 @@
-//! Errors of a ledger other than refusals.
+//! Errors from opening, importing into or maintaining a ledger. The reasons for rejecting a signing request are in `rejection.rs`.
 
 use error_help::{Explain, Explanation};
 use eth::Root;
 
 use crate::Rejection;
 
-/// Opening, importing or maintaining a ledger failed.
+/// An error from opening, importing into or maintaining a ledger.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
     /// The store could not be read or written.
     Store(#[from] StoreError),
-    /// The ledger refused to work at all (see [`Rejection::LedgerClosed`]).
+    /// The ledger rejected the whole operation (see [`Rejection::LedgerClosed`]).
     Refused(#[from] Rejection),
     /// The interchange file is not valid EIP-3076 JSON.
     Malformed(String),
-    /// The interchange file has another format version.
+    /// The interchange file has an unsupported format version.
     UnsupportedVersion {
         /// The version the file declares.
         found: String,
     },
-    /// Histories of different networks cannot be joined.
+    /// The histories belong to different networks, so they cannot be merged.
     SeveralNetworks {
         /// The genesis validators root of the earlier histories.
         one: Root,
         /// The genesis validators root of the first history from a different network.
         other: Root,
     },
-    /// The interchange file is of another network.
+    /// The interchange file is for a different network.
     WrongNetwork {
         /// This ledger's genesis validators root.
         expected: Root,
@@ -68,7 +68,7 @@ pub struct StoreError {
 }
 
 impl StoreError {
-    /// An error with a message that says what failed and what the operator can do.
+    /// Creates an error with a message that says what failed and what the operator can do.
     pub fn new(message: impl Into<String>) -> StoreError {
         StoreError { message: message.into(), cause: None }
     }

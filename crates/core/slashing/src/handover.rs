@@ -1,4 +1,4 @@
-//! The handover from a lock's key shares to new shares of the same keys (docs/decisions/0013).
+//! Defines the handover, at which a cluster's old key shares expire and new shares of the same keys take over (docs/decisions/0013).
 
 use cluster::GroupKey;
 use eth::{Epoch, Root, Slot};
@@ -11,16 +11,16 @@ use crate::{Interchange, Rejection, Signable, SignedAttestation, SignedBlock, Va
 pub struct Handover {
     /// The last epoch of the old shares. They sign no attestation with a later target, and no block in a later epoch.
     pub last_epoch: Epoch,
-    /// The chain's slots in an epoch; never zero.
+    /// The number of slots per epoch. Never zero.
     pub slots_per_epoch: u64,
 }
 
-/// What a ledger records about a handover.
+/// A change to the ledger's stored handover: it either sets or clears the key shares' expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandoverChange {
     /// The ledger will refuse every attestation and block after `last_epoch`, because new key shares take over then.
     Promised(Handover),
-    /// The ledger has no last epoch any more, so its key shares do not expire.
+    /// The stored last epoch is removed, so the key shares no longer expire.
     Withdrawn,
 }
 

@@ -1,4 +1,4 @@
-//! One validator's records and the rules over them (EIP-3076, "conditions").
+//! One validator's signing history, and the slashing rules that new messages are checked against (EIP-3076, "conditions").
 //!
 //! The newest [`RETAINED_VOTES`] attestations and [`RETAINED_BLOCKS`] proposals are kept in full. Pruning a record raises the *floor*.
 //! Every new message below the floor is refused. An attestation above the floor has a higher target than any pruned attestation, and an
@@ -26,7 +26,7 @@ pub(crate) enum Novelty {
     Repeated,
 }
 
-/// The records of one validator.
+/// One validator's signing history: its most recent attestations and blocks, and a floor that covers the pruned ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
     floor: Floor,
@@ -48,7 +48,7 @@ struct Proposal {
 }
 
 impl History {
-    /// Judges a message by the five conditions of EIP-3076.
+    /// Checks a message against the five conditions of EIP-3076.
     pub(crate) fn check(&self, what: Signable, signing_root: Root) -> Result<Novelty, Rejection> {
         match what {
             Signable::Attestation { source, target } => {
@@ -183,7 +183,7 @@ impl History {
             .fold(self.floor.into(), |mark: Watermark, record| mark.raised_to(Watermark::of(record.what)))
     }
 
-    /// Whether this record is kept.
+    /// Whether the history contains this record.
     pub(crate) fn holds(&self, record: &Record) -> bool {
         self.records().any(|held| held == *record)
     }
@@ -209,7 +209,7 @@ impl History {
     }
 
     /// Like [`conflict`](History::conflict), but reports a conflict only if the two messages certainly differ. If two records have the same
-    /// epochs or slot, only their signing roots can tell them apart. So if either root is missing, the records may describe the same
+    /// epochs or slot, only their signing roots can distinguish them. So if either root is missing, the records may describe the same
     /// message.
     pub(crate) fn certain_conflict(&self, record: &Record) -> Option<Rejection> {
         let is_different_message = |held: &Record| {

@@ -1,4 +1,4 @@
-//! The EIP-3076 interchange file, version 5: how a signing history moves from one client to another.
+//! The EIP-3076 interchange format, version 5, which moves a signing history from one client to another.
 
 mod wrapped;
 
@@ -12,16 +12,16 @@ use crate::{Error, Record, Signable};
 /// The only format version in use.
 const VERSION: &str = "5";
 
-/// An interchange file.
+/// An EIP-3076 interchange file: validators' signing histories in a format that other clients can import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interchange {
-    /// Format and network.
+    /// The file's format version and network.
     pub metadata: Metadata,
     /// The validators' signing histories. A key may appear more than once.
     pub data: Vec<ValidatorHistory>,
 }
 
-/// The format and network of the file.
+/// The format version and network of an interchange file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metadata {
     /// The version of the format, which must be `"5"`.
@@ -30,7 +30,7 @@ pub struct Metadata {
     pub genesis_validators_root: Root,
 }
 
-/// The signatures of one validator.
+/// One validator's signed blocks and attestations in an interchange file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorHistory {
     /// The validator's public key.
@@ -74,7 +74,7 @@ impl Interchange {
     /// file. Fields that EIP-3076 does not define are ignored.
     ///
     /// # Errors
-    /// The file is not valid EIP-3076 JSON, or of another version than 5.
+    /// The file is not valid EIP-3076 JSON, or its version is not 5.
     pub fn parse(json: &[u8]) -> Result<Interchange, Error> {
         let json = wrapped::unwrap(json)?;
         let interchange: Interchange =

@@ -22,17 +22,17 @@ pub use import::{Conflict, Imported, Strategy};
 ///
 /// # What the caller must do
 ///
-/// 1. [`open`](Ledger::open) the store, and use no second ledger for the same key shares. [`register`](Ledger::register) new validators,
-///    since unknown ones are refused.
+/// 1. [`open`](Ledger::open) the store, and never use a second ledger for the same key shares. [`register`](Ledger::register) new
+///    validators, since unknown ones are refused.
 /// 2. Call [`set_present`](Ledger::set_present) before every [`check`](Ledger::check) and [`permit`](Ledger::permit).
-/// 3. Release a signature of an attestation or a block only if a [`Permit`] grants its signing root. A successful check is no permit.
-/// 4. Ask the peers which signatures they have seen from this node. Leave out the signatures that this process has sent, and pass the rest
-///    to [`reconcile`](Ledger::reconcile).
+/// 3. Release an attestation or block signature only if a [`Permit`] grants its signing root. A successful check is not a permit.
+/// 4. Query the peers for the signatures that they have seen from this node. Leave out the signatures that this process has sent, and pass
+///    the rest to [`reconcile`](Ledger::reconcile).
 ///
-/// # What the ledger promises
+/// # Guarantees
 ///
 /// The ledger permits an attestation or block only after its record is durable. It never permits one that would form a slashable pair with
-/// an earlier record. The ledger cannot notice by itself that its store was replaced by an older copy.
+/// an earlier record. The ledger cannot detect by itself that its store was replaced by an older copy.
 ///
 /// # Reopening
 ///
@@ -42,8 +42,8 @@ pub use import::{Conflict, Imported, Strategy};
 ///
 /// 1. Keep a copy of [`inherited`](Ledger::inherited). Drop the closed ledger, so that its store releases the file lock.
 /// 2. Open the store again, and pass the copy to [`continuing`](Ledger::continuing).
-/// 3. The store may now be an older copy. So call [`fast_forward`](Ledger::fast_forward) with everything that this process has permitted
-///    or learned from peers.
+/// 3. The store may now be an older copy. So call [`fast_forward`](Ledger::fast_forward) with everything that this process has permitted or
+///    learned from peers.
 /// 4. If the key shares had a last epoch, store that epoch again.
 /// 5. Call [`set_present`](Ledger::set_present) and [`set_slashed`](Ledger::set_slashed) again, because their values are not stored.
 #[derive(Debug)]
@@ -139,7 +139,7 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Tells the ledger the current slot. A node calls this before every request.
+    /// Sets the current slot. A node calls this before every request.
     ///
     /// The ledger then refuses blocks that are more than one slot ahead. It also refuses attestations whose target is later than the next
     /// slot's epoch. Until the first call, the ledger has no such limit, as in EIP-3076.
@@ -319,7 +319,7 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Finds signatures that peers have seen but the ledger lacks. Returns the affected validators.
+    /// Finds signatures that peers have seen but that are missing from the ledger. Returns the affected validators.
     ///
     /// Unlike [`behind`](Ledger::behind), this method ignores the records of the current process. Those records could be higher than the
     /// missing signature, and would then hide it.
@@ -369,7 +369,7 @@ impl<S: Store> Ledger<S> {
         &self.store
     }
 
-    /// Returns the store, to close or reopen it.
+    /// Consumes the ledger and returns its store, so that the caller can close or reopen it.
     pub fn into_store(self) -> S {
         self.store
     }

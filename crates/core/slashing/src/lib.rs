@@ -8,17 +8,17 @@
 //!   Batch ──► Store::commit: one write, one sync ──► Permit { granted, refused }
 //!                 │ failed                               │
 //!                 ▼                                      ▼
-//!   Refusal, nothing granted, ledger closed       signer releases a partial signature,
+//!   Rejection, nothing granted, ledger closed     signer releases a partial signature,
 //!   until it is reopened from disk                node releases decided data
 //! ```
 //!
 //! This crate never lets a validator sign two messages that are slashable together. That holds even if consensus, a leader, the beacon node
 //! or the clock misbehaves.
 //!
-//! **Never here:** I/O, keys, threads or the fork choice. The caller supplies the [`Store`] and the current slot. The crate offers
-//! no way to make a [`Permit`] without a record in the store.
+//! **Never here:** I/O, keys, threads or the fork choice. The caller supplies the [`Store`] and the current slot. The crate offers no way
+//! to create a [`Permit`] without a record in the store.
 //!
-//! Terms:
+//! Glossary:
 //!
 //! - A *record* is an attestation or a block that was permitted or imported.
 //! - A validator's *floor* is the limit below which everything new is refused. The floor covers all pruned records.

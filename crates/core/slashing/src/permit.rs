@@ -1,16 +1,16 @@
-//! The proof that a signature was recorded first.
+//! Defines the permit, which proves that the ledger recorded a message before it is signed.
 
 use cluster::GroupKey;
 use serde::{Deserialize, Serialize};
 
 use crate::{DutyId, Item, Rejection};
 
-/// A ledger's answer: the items that it has recorded, and those that it refuses.
+/// The ledger's response to a signing request: the items that it has recorded and granted, and the items that it has rejected.
 ///
 /// The ledger creates a permit only after its store has committed the records. A permit cannot be cloned. A caller that needs another
 /// permit repeats its request.
 ///
-/// A `Permit` is not enough to sign with a key share, because it may come from a ledger in memory or in another process. Signing takes a
+/// A `Permit` is not enough to sign with a key share, because it may come from a ledger in memory or in another process. Signing requires a
 /// `SigningPermit`, which only the ledger on disk creates.
 ///
 /// ```compile_fail,E0599
@@ -39,7 +39,7 @@ impl Permit {
         &self.granted
     }
 
-    /// Returns each refused validator with the reason for the refusal, in the order of the request.
+    /// Returns each rejected validator with the reason, in the order of the request.
     pub fn refused(&self) -> &[(GroupKey, Rejection)] {
         &self.refused
     }

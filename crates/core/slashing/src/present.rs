@@ -13,7 +13,7 @@ use crate::{Rejection, Signable};
 pub struct Present {
     /// The current slot, or slot 0 before genesis.
     pub slot: Slot,
-    /// The chain's slots in an epoch; never zero.
+    /// The number of slots per epoch. Never zero.
     pub slots_per_epoch: u64,
 }
 
@@ -22,7 +22,7 @@ impl Present {
     /// peers' clocks may be slightly ahead, so the next slot itself is allowed.
     pub(crate) fn check(self, what: Signable) -> Result<(), Rejection> {
         let next_slot = Slot(self.slot.0.saturating_add(1));
-        // The refusal names a slot. For an attestation, that is the first slot of the target epoch.
+        // The rejection reports a slot. For an attestation, that is the first slot of the target epoch.
         let (is_too_far_ahead, slot_to_report) = match what {
             Signable::Attestation { target, .. } => {
                 let epoch_of_next_slot = Epoch(next_slot.0 / self.slots_per_epoch);

@@ -1,4 +1,5 @@
-//! Records, watermarks and floors.
+//! The ledger's basic data types: records of signed messages, watermarks (the highest epochs and slot signed), and floors (the limits below
+//! which nothing new is signed).
 
 use cluster::GroupKey;
 use eth::{Epoch, Root, Slot};
@@ -30,7 +31,7 @@ pub struct AttestationEpochs {
 pub struct Watermark {
     /// The highest source and the highest target, which may come from different attestations. `None` if no attestation is known.
     pub vote: Option<AttestationEpochs>,
-    /// The highest slot of a block. `None`: no block is known.
+    /// The highest slot of a signed block. `None` if no block is known.
     pub block: Option<Slot>,
 }
 
@@ -57,10 +58,10 @@ impl From<Floor> for Watermark {
     }
 }
 
-/// A validator for which signatures were seen elsewhere. This ledger lacks those signatures, or might lack them.
+/// A validator for which signatures were seen elsewhere that are, or might be, missing from this ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
-    /// The validator.
+    /// The validator's public key.
     pub key: GroupKey,
     /// The validator's watermark in the ledger.
     pub ledger: Watermark,

@@ -1,4 +1,4 @@
-//! The reasons for which the ledger refuses.
+//! The reasons for which the ledger rejects a signing request or one of its items.
 
 use eth::{Epoch, Slot};
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ pub enum Rejection {
     /// An item in a request does not match the request's duty: the kind or the slot differs. This is a bug in the caller.
     #[error("the message to sign does not match the requested duty")]
     DutyMismatch,
-    /// An epoch or slot is 2^63 or more. No chain gets that far, and recording the number would block the validator for good.
+    /// An epoch or slot is 2^63 or more. No chain gets that far, and recording the number would block the validator permanently.
     #[error("epoch or slot {number} is impossibly high")]
     NumberOutOfRange {
         /// The epoch or slot that is too high.
@@ -36,9 +36,9 @@ pub enum Rejection {
     /// The attestation's source is later than its target.
     #[error("source epoch {source_epoch} is after target epoch {target_epoch}")]
     SourceAfterTarget {
-        /// Requested source.
+        /// The source epoch of the rejected attestation.
         source_epoch: Epoch,
-        /// Requested target.
+        /// The target epoch of the rejected attestation.
         target_epoch: Epoch,
     },
     /// A different attestation with the same target is recorded (slashable: double vote).
@@ -68,17 +68,17 @@ pub enum Rejection {
     /// The source is lower than the validator's floor (EIP-3076 condition 4).
     #[error("source epoch {source_epoch} is below the validator's minimum source epoch {floor}")]
     SourceBelowFloor {
-        /// Requested source.
+        /// The source epoch of the rejected attestation.
         source_epoch: Epoch,
-        /// Lowest allowed source.
+        /// The lowest source epoch that is allowed.
         floor: Epoch,
     },
     /// The target is not above the validator's floor (EIP-3076 condition 5).
     #[error("target epoch {target_epoch} is not above the validator's low watermark, epoch {floor}")]
     TargetBelowFloor {
-        /// Requested target.
+        /// The target epoch of the rejected attestation.
         target_epoch: Epoch,
-        /// Targets up to this one are refused.
+        /// Target epochs up to and including this one are rejected.
         floor: Epoch,
     },
     /// Another block for the same slot is recorded (slashable: double proposal).
@@ -90,9 +90,9 @@ pub enum Rejection {
     /// The slot is not above the validator's floor (EIP-3076 condition 1).
     #[error("slot {slot} is not above the validator's low watermark, slot {floor}")]
     SlotBelowFloor {
-        /// Requested slot.
+        /// The slot of the rejected block.
         slot: Slot,
-        /// Slots up to this one are refused.
+        /// Slots up to and including this one are rejected.
         floor: Slot,
     },
     /// These key shares have expired, and new shares of the same validators have taken over (see [`Handover`](crate::Handover)).
@@ -101,7 +101,7 @@ pub enum Rejection {
          stop this one"
     )]
     SharesExpired {
-        /// The last epoch of these shares.
+        /// The last epoch in which the expired key shares could sign.
         last_epoch: Epoch,
     },
     /// The shares were split from existing validator keys, and the doppelganger check for those keys has not ended yet.
@@ -110,7 +110,7 @@ pub enum Rejection {
          another client"
     )]
     DoppelgangerCheck,
-    /// Another client signs for the validator.
+    /// Another validator client is signing for this validator.
     #[error(
         "another client is attesting for this validator: stop it permanently, or the validator will be slashed. This node will sign \
          after two epochs with no activity from that client"
@@ -125,7 +125,7 @@ pub enum Rejection {
         /// The store's error message.
         cause: String,
     },
-    /// An earlier write failed, and the ledger was not reopened since.
+    /// An earlier write failed, and the ledger has not been reopened since.
     #[error("the slashing DB was closed after a failed write and must be reopened")]
     LedgerClosed,
 }
@@ -153,7 +153,7 @@ impl Rejection {
         "ledger_closed",
     ];
 
-    /// Returns the code of the reason, for metrics and logs.
+    /// Returns a stable code for this rejection, for metrics and logs.
     ///
     /// A code never changes after its release, so some codes differ from the names of their variants. `watermark` stands for the floor,
     /// `turn_over` for expired key shares, and `keys_watched` for the doppelganger check.
@@ -180,7 +180,7 @@ impl Rejection {
         }
     }
 
-    /// Whether the signature would have been slashable. Other refusals are precautions.
+    /// Whether the signature would have been slashable. Other rejections are precautions.
     pub fn is_slashable(&self) -> bool {
         matches!(
             self,

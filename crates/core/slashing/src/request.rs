@@ -1,4 +1,4 @@
-//! Requests to the ledger.
+//! The types with which a caller requests the ledger's permission to sign attestations or a block.
 
 use cluster::GroupKey;
 use eth::{Epoch, Root, Slot};
@@ -13,19 +13,19 @@ pub enum Kind {
     Block,
 }
 
-/// One slashable duty of the whole cluster.
+/// Identifies a slashable duty by its slot and kind. One duty covers all of the cluster's validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DutyId {
     /// The slot the duty belongs to.
     pub slot: Slot,
-    /// Attestations or a block.
+    /// Whether the duty is to attest or to propose a block.
     pub kind: Kind,
 }
 
 /// The part of a message that decides whether it is slashable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Signable {
-    /// An attestation, by the epochs of its Casper FFG source and target.
+    /// An attestation, represented by the epochs of its Casper FFG source and target.
     Attestation {
         /// Epoch of the source checkpoint.
         source: Epoch,
@@ -34,7 +34,7 @@ pub enum Signable {
     },
     /// A block proposal.
     Block {
-        /// The slot proposed for.
+        /// The slot of the proposed block.
         slot: Slot,
     },
 }
@@ -49,7 +49,7 @@ impl Signable {
     }
 }
 
-/// One validator's part of a request.
+/// One message that a validator wants to sign, as part of a request to the ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Item {
     /// The validator's public key, not that of a key share. So the history stays valid when the shares are replaced.
@@ -64,8 +64,8 @@ pub struct Item {
 /// them in one commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// The duty.
+    /// The duty that the messages belong to.
     pub duty: DutyId,
-    /// The validators' parts, in any order.
+    /// The messages to sign, in any order.
     pub items: Vec<Item>,
 }

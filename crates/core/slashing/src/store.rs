@@ -1,4 +1,4 @@
-//! The storage that the ledger needs.
+//! The interface between the ledger and its durable storage, which keeps I/O out of this crate.
 
 mod memory;
 
@@ -38,14 +38,14 @@ pub trait Store {
     fn compact(&mut self, floors: &[(GroupKey, Floor)]) -> Result<(), StoreError>;
 }
 
-/// The contents of a store.
+/// Everything in a store, as loaded when the ledger is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contents {
-    /// The network.
+    /// The genesis validators root, which identifies the network.
     pub genesis_validators_root: Root,
     /// Every validator with its floor.
     pub validators: Vec<(GroupKey, Floor)>,
-    /// Every record, in the order of their commits.
+    /// Every record, in commit order.
     pub records: Vec<(GroupKey, Record)>,
     /// The last epoch in which these key shares may sign. `None` if no handover is stored.
     pub handover: Option<Handover>,
@@ -56,9 +56,9 @@ pub struct Contents {
 pub struct Batch {
     /// The validators to add. They start with an empty history.
     pub validators: Vec<GroupKey>,
-    /// New floors of known validators.
+    /// New floors for validators that are already registered.
     pub floors: Vec<(GroupKey, Floor)>,
-    /// New records of known validators.
+    /// New records for validators that are already registered.
     pub records: Vec<(GroupKey, Record)>,
     /// Sets or removes the epoch after which the ledger refuses to sign. `None` leaves that epoch as it is.
     pub handover: Option<HandoverChange>,

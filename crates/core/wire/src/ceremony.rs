@@ -1,4 +1,5 @@
-//! Encodes and decodes the messages of a ceremony. It has no state, because journals are decoded with it too.
+//! Encodes and decodes the messages of a key ceremony. The codec is stateless, because it also decodes the messages stored in a ceremony's
+//! journal.
 
 mod broadcast;
 mod channel;
@@ -26,30 +27,30 @@ pub use proto::{SyncReport, SyncResponse};
 #[derive(Clone, Debug)]
 pub struct Codec {
     me: PeerIndex,
-    /// The participants, by ascending index.
+    /// The participating operators, sorted by index.
     participants: Vec<PeerIndex>,
-    /// The share of each participant.
+    /// The share index of each participant.
     shares: ShareMap<PeerIndex>,
-    /// Some messages contain this hash to name the ceremony.
+    /// The hash of the cluster definition. Some messages contain it to identify the ceremony.
     definition_hash: [u8; 32],
-    /// Binds broadcasts to this ceremony.
+    /// The session id, which binds broadcasts to this ceremony.
     session: [u8; 32],
     charon_version: CharonVersion,
 }
 
-/// What a message is about. A newer message of the same peer, channel and subject replaces an older one, except for
+/// What a ceremony message is about. A newer message with the same peer, channel and subject replaces an older one, except for
 /// [`Subject::PerValidator`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
-    /// An announcement, or its endorsement.
+    /// A broadcast announcement on this topic, or an endorsement of one.
     Topic(Topic),
-    /// The signatures of the sender's shares over one object.
+    /// The sender's partial signatures over one object.
     Signed(SignedObject),
     /// A dealer's secret shares.
     Shares,
-    /// The channel has a message for each validator. None replaces another.
+    /// The channel carries one message per validator, so its messages never replace each other.
     PerValidator,
-    /// The subject cannot be read.
+    /// The message is malformed, so its subject could not be determined.
     Unknown,
 }
 
@@ -61,13 +62,13 @@ pub struct OutgoingMessage {
     pub channel: Channel,
     /// What the message is about.
     pub subject: Subject,
-    /// The message. It is secret on [`Channel::Shares`].
+    /// The encoded message. On [`Channel::Shares`] it contains secrets.
     pub bytes: Zeroizing<Vec<u8>>,
 }
 
 impl Codec {
-    /// A codec for the operator `me`. The participants come by ascending index; `session` is the definition hash when
-    /// keys are made, and the lock hash when only the shares are new (docs/protocol/wire.md 6.3).
+    /// Creates a codec for the operator `me`. `participants` must be sorted by index. `session` is the definition hash when generating new
+    /// keys, and the lock hash when resharing (docs/protocol/wire.md 6.3).
     pub fn new(
         me: PeerIndex,
         participants: impl IntoIterator<Item = PeerIndex>,
@@ -79,11 +80,11 @@ impl Codec {
         Codec { me, participants, shares, definition_hash, session, charon_version }
     }
 
-    /// Decodes a message. A request without a request id, such as one from a journal, gets an id that no peer waits for, so its
-    /// response is dropped.
+    /// Decodes a message into an input for the ceremony. A request without a request id, such as one from a journal, gets an id that no
+    /// peer waits for, so its response is dropped.
     ///
     /// # Errors
-    /// The reason to refuse the message. The fault is the sender's.
+    /// The reason for rejecting the message. The sender is at fault.
     pub fn input(&self, incoming: &IncomingMessage) -> Result<Input, Reject> {
         let from = incoming.from;
         let request_id = incoming.request_id.unwrap_or(RequestId(u64::MAX));
@@ -110,7 +111,7 @@ impl Codec {
         EncodedAnnouncement { content: content.clone(), digest, wire: any::encode(type_url, &value).into() }
     }
 
-    /// The message that an output sends to a peer, if any.
+    /// Encodes the message that a ceremony output sends to a peer. Returns `None` if the output is not such a message.
     pub fn outgoing(&self, output: &Output) -> Option<OutgoingMessage> {
         let (to, channel, subject, bytes) = match output {
             Output::RequestEndorsement { of, announcement } => {
@@ -138,7 +139,7 @@ impl Codec {
         Some(OutgoingMessage { to, channel, subject, bytes })
     }
 
-    /// The subject of a message. Reads only as much of it as necessary.
+    /// Returns the subject of an encoded message, decoding only as much as necessary.
     pub fn subject(channel: Channel, bytes: &[u8]) -> Subject {
         match channel {
             Channel::Endorse | Channel::Endorsement | Channel::Announcement => {

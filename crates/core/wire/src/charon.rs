@@ -1,7 +1,7 @@
-//! Encodes and decodes the messages of a running cluster in Charon's encodings.
+//! Encodes and decodes the messages of a running cluster in Charon's wire format.
 //!
-//! Peers sign and agree on hashes of exact bytes. So a peer's signed message is never encoded again from its fields:
-//! the received bytes are kept, and refused unless they equal the output of Go's deterministic protobuf encoding.
+//! Peers sign and agree on hashes of exact bytes, so a peer's signed message is never re-encoded from its fields. The received bytes are
+//! kept, and are rejected unless they equal the output of Go's deterministic protobuf encoding.
 
 pub(crate) mod any;
 mod cache;
@@ -40,25 +40,25 @@ pub(crate) use versioned::fork_of_block;
 
 /// Encodes and decodes the messages of one cluster on one chain.
 ///
-/// It caches verified messages and decoded values, because messages return in justifications and values in every
-/// message that names them.
+/// It caches verified messages and decoded values, because messages reappear in justifications, and a value is resent with every message
+/// that refers to it.
 pub struct Codec {
     pub(crate) peers: Vec<NodePublicKey>,
     pub(crate) shares: ShareMap<qbft::PeerIndex>,
     pub(crate) spec: Arc<Spec>,
-    /// In ascending order, so that a key is found by its first bytes.
+    /// The cluster's validator keys, sorted so that a key can be looked up by its prefix.
     pub(crate) validators: Vec<GroupKey>,
     cache: Mutex<cache::Cache>,
 }
 
 impl Codec {
-    /// A codec for the cluster with these node keys, in the order of the lock.
+    /// Creates a codec for a cluster. `peers` has the node keys, in the order of the cluster lock.
     pub fn new(peers: Vec<NodePublicKey>, spec: Arc<Spec>) -> Codec {
         let shares = ShareMap::by_position(peers.len());
         Codec { peers, shares, spec, validators: Vec::new(), cache: Mutex::default() }
     }
 
-    /// The codec with the cluster's validators, which bundles of partial signatures name by the first bytes of their keys.
+    /// Sets the cluster's validators. The codec needs them because bundles of partial signatures identify validators by a key prefix.
     pub fn with_validators(self, validators: impl IntoIterator<Item = GroupKey>) -> Codec {
         let mut validators: Vec<GroupKey> = validators.into_iter().collect();
         validators.sort_unstable();

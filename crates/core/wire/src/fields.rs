@@ -1,22 +1,22 @@
 //! Reads protobuf fields one by one without copying, and writes them in Go's deterministic form.
 //!
-//! prost omits empty keys and values of map entries, drops unknown fields, and allocates before it counts. Where that
-//! matters, this module reads and writes messages.
+//! prost omits empty keys and values of map entries, drops unknown fields, and allocates before entries can be counted. This module is used
+//! instead of prost wherever that matters.
 
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::reject::Reject;
 
-/// A field's number and content.
+/// One raw protobuf field: its field number and its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Field<'a> {
     /// A message, string or byte string.
     Bytes(u32, &'a [u8]),
-    /// A number of any kind. The messages read here have no number fields, so the value does not matter.
+    /// A numeric field of any wire type. Only the field number is kept, because the messages read here have no numeric fields.
     Number(u32),
 }
 
-/// The fields of a message, in their order.
+/// An iterator over the raw fields of a protobuf message, in wire order.
 pub(crate) struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -71,7 +71,7 @@ fn malformed(what: &str) -> Reject {
     Reject::Protobuf(format!("bad {what}"))
 }
 
-/// One entry of a map: key and value, either of which may have been left out as empty.
+/// Splits a protobuf map entry into its key and value. An omitted key or value reads as empty.
 pub(crate) fn map_entry(entry: &[u8]) -> Result<(&[u8], &[u8]), Reject> {
     let mut key: &[u8] = &[];
     let mut value: &[u8] = &[];

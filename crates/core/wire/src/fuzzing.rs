@@ -1,4 +1,4 @@
-//! Access to private decoders for the fuzz targets. Only the feature `fuzzing` builds it.
+//! Exposes private decoders to the fuzz targets. Built only with the `fuzzing` feature.
 
 use bls::Proof;
 use cluster::hash::hash_bytes;
@@ -30,13 +30,13 @@ pub fn priorities(bytes: &[u8]) {
     assert_eq!(priorities::read(&priorities::encode_priorities(&decoded)), Ok(decoded));
 }
 
-/// Decodes registrations. Encoded again they are the same bytes.
+/// Decodes registrations, and asserts that re-encoding them yields the same bytes.
 pub fn registrations(bytes: &[u8]) {
     let Ok(decoded) = registrations::decode(bytes) else { return };
     assert_eq!(registrations::encode(&decoded), bytes);
 }
 
-/// Our own peer information, as a seed.
+/// Returns a sample of encoded peer info, as a fuzzing seed.
 pub fn peer_info_sample() -> Vec<u8> {
     let info = PeerInfo {
         version: "v1.10.0".to_owned(),
@@ -82,7 +82,7 @@ pub fn ceremony(channel: Channel, bytes: &[u8]) {
     assert_eq!(read(encoded(&there, &again)), Ok(input));
 }
 
-/// A message of each kind that a key ceremony has, as seeds.
+/// Returns a sample of each kind of ceremony message, as fuzzing seeds.
 pub fn ceremony_samples() -> Vec<(Channel, Vec<u8>)> {
     let codec = ceremony_codec(THERE);
     let proof = Proof { challenge: [1; 32], response: [2; 32] };
@@ -136,7 +136,7 @@ fn pedersen_samples(codec: &Codec) -> Vec<(Channel, Vec<u8>)> {
     messages.map(sample).to_vec()
 }
 
-/// Two of the four operators of a ceremony.
+/// The receiving operator in the fuzzed four-operator ceremony. `THERE` is the sender.
 const HERE: PeerIndex = PeerIndex(2);
 const THERE: PeerIndex = PeerIndex(1);
 
@@ -144,32 +144,32 @@ fn ceremony_codec(me: PeerIndex) -> Codec {
     Codec::new(me, (0..4).map(PeerIndex), ([7; 32], [7; 32]), CharonVersion::V1_11)
 }
 
-/// The message that an output sends.
+/// Returns the encoded message that `output` sends to a peer.
 fn encoded(codec: &Codec, output: &Output) -> Vec<u8> {
     codec.outgoing(output).expect("it is for a peer").bytes.to_vec()
 }
 
-/// The fields of a consensus message as they are on the wire, whether or not they make sense.
+/// The raw wire fields of a consensus message. They are not validated, so that fuzz targets can sign invalid messages.
 #[derive(Clone, Debug)]
 pub struct RawMessage {
-    /// The number of the message type.
+    /// The QBFT message type number.
     pub kind: i64,
-    /// The slot and the number of the duty type.
+    /// The duty's slot and type number.
     pub duty: (u64, i32),
-    /// The peer that claims to have signed it.
+    /// The index of the peer that claims to have signed the message.
     pub peer: i64,
-    /// The round.
+    /// The QBFT round number.
     pub round: i64,
-    /// The round prepared last.
+    /// The last round in which the sender prepared a value.
     pub prepared_round: i64,
     /// The hash of the value.
     pub value_hash: Vec<u8>,
-    /// The hash of the value prepared last.
+    /// The hash of the last value that the sender prepared.
     pub prepared_value_hash: Vec<u8>,
 }
 
 impl RawMessage {
-    /// The message, signed by `key`.
+    /// Signs the message with `key`, and returns its encoding.
     pub fn signed(self, key: &NodeKey) -> Vec<u8> {
         let mut message = proto::QbftMessage {
             r#type: self.kind,
@@ -186,7 +186,7 @@ impl RawMessage {
     }
 }
 
-/// The envelope of a signed message, signed justifications, and values as they are encoded.
+/// Encodes a consensus envelope from a signed message, its signed justifications, and already encoded values.
 pub fn envelope(message: &[u8], justification: &[Vec<u8>], values: &[Vec<u8>]) -> Vec<u8> {
     let justification = justification.iter().map(Vec::as_slice);
     crate::charon::envelope(message, justification, UNSIGNED_DATA_SET, values.iter().map(Vec::as_slice))

@@ -1,15 +1,15 @@
-//! The bytes that nodes exchange: from the types of `duty` and `dkg` to protobuf, SSZ and JSON, and back.
+//! Wire formats for the messages that nodes exchange. Converts the types of `duty` and `dkg` to and from protobuf, SSZ and JSON.
 //!
 //! | module | messages |
 //! |---|---|
-//! | [`charon`] | those of a running cluster that Charon reads too: consensus, partial signatures, priorities, peer information |
-//! | [`phalanx`] | those that only Phalanx nodes exchange: the fast protocol, the rollback check, registrations |
-//! | [`ceremony`] | those of a key ceremony |
+//! | [`charon`] | Charon-compatible messages of a running cluster: consensus, partial signatures, priorities, peer information |
+//! | [`phalanx`] | messages that only Phalanx nodes exchange: the fast protocol, the rollback check, registrations |
+//! | [`ceremony`] | key ceremony messages |
 //!
-//! A decoder takes untrusted bytes, and returns a [`Reject`] when they are invalid.
+//! Decoders take untrusted bytes, and return a [`Reject`] if they are invalid.
 //!
-//! **Never here:** I/O, clocks, logs and metrics; streams and their framing (`net`); what a message means (`duty`, `dkg`); the
-//! verification of partial signatures (`bls`).
+//! **Never here:** I/O, clocks, logs and metrics; streams and their framing (`net`); what a message means (`duty`, `dkg`); the verification
+//! of partial signatures (`bls`).
 //!
 //! **Read next:** [`charon::Codec`], then `charon/consensus.rs` and `charon/partials.rs`.
 

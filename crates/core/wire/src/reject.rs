@@ -1,4 +1,4 @@
-//! Reasons to refuse a message. The fault is that of its sender or signer.
+//! The errors that this crate's decoders return. Each one is the fault of the message's sender or signer.
 
 use duty::DutyKind;
 use duty::priority::PriorityError;
@@ -8,25 +8,25 @@ use qbft::{Hash, PeerIndex};
 
 use crate::share_map::BindFault;
 
-/// What is wrong with a message.
+/// The reason why a received message was rejected.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Reject {
-    /// The bytes are no protobuf of the expected message.
+    /// The bytes are not a valid protobuf encoding of the expected message.
     #[error("invalid protobuf: {0}")]
     Protobuf(String),
-    /// A message field is missing. It is required even when it is empty.
+    /// A required field is missing. It must be present even if it is empty.
     #[error("field {0} is missing")]
     Missing(&'static str),
-    /// Not the deterministic encoding, or with unknown fields. Its hash would be ambiguous.
+    /// The message is not deterministically encoded, or has unknown fields, so its hash would be ambiguous.
     #[error("{0} is not in canonical encoding, or has unknown fields")]
     NotCanonical(&'static str),
-    /// Too large, or too many parts.
+    /// The message is too large, or has too many parts.
     #[error("{0}")]
     Excess(#[from] Excess),
-    /// More entries than a cluster can have validators.
+    /// A list in the message has too many entries, such as more validators than a cluster can have.
     #[error("more than {limit} entries")]
     TooManyEntries {
-        /// How many are read.
+        /// The maximum number of entries allowed.
         limit: usize,
     },
     /// The type of a consensus message is unknown.
@@ -35,51 +35,51 @@ pub enum Reject {
     /// The duty's type is unknown or deprecated.
     #[error("unknown duty type {0}")]
     DutyType(i32),
-    /// This version exchanges no such messages for duties of this kind.
+    /// This version does not support this type of message for this kind of duty.
     #[error("messages of {0} duties are not supported here")]
     UnsupportedDuty(DutyKind),
-    /// A round below 1, or a prepared round below 0.
+    /// The round is below 1, or the prepared round is below 0.
     #[error("round {round} or prepared round {prepared_round} is out of range")]
     Round {
-        /// The round.
+        /// The round in the message.
         round: i64,
-        /// The prepared round.
+        /// The prepared round in the message.
         prepared_round: i64,
     },
-    /// The signer's position lies outside the cluster.
+    /// The signer's index is out of range for the cluster.
     #[error("unknown peer {0}")]
     Signer(i64),
-    /// The signature is not that of the peer it claims.
+    /// The signature was not made by the peer that the message claims as its signer.
     #[error("the signature is not from peer {0}")]
     Signature(PeerIndex),
-    /// A justification belongs to another instance.
+    /// A justification belongs to a different consensus instance.
     #[error("a justification is for a different duty")]
     ForeignJustification,
-    /// A value of a type we do not know.
+    /// A value has an unknown type URL.
     #[error("unknown value type {0:?}")]
     ValueType(String),
-    /// The message names a hash, but does not contain its value.
+    /// The message refers to a value by its hash, but does not contain that value.
     #[error("the value for hash {0:?} is missing")]
     MissingValue(Hash),
-    /// A value is not the one that its message names.
+    /// A value does not match the hash in its message.
     #[error("the value does not match its claimed hash")]
     ValueHash,
-    /// A message of the fast protocol has a type that only a later version can know.
+    /// A fast protocol message has an unknown type, such as one from a later version.
     #[error("unknown fast protocol message type {0}")]
     FrameType(u8),
-    /// A bundle names a validator by bytes with which no key of this node's lock begins, or more than one.
+    /// A key prefix in a partial signature bundle matches no validator in this node's lock, or matches more than one.
     #[error("the validator is not in this node's cluster lock")]
     UnknownValidator,
-    /// A set without entries.
+    /// A set has no entries.
     #[error("the set is empty")]
     EmptySet,
-    /// A proposal is for exactly one validator.
+    /// A block proposal has this many entries, but must have exactly one.
     #[error("a proposal for {0} validators")]
     ProposalCount(usize),
     /// A set's key is not a public key in lower-case hex.
     #[error("the key is not 0x and 96 lower-case hex digits")]
     Key,
-    /// A set names a validator twice.
+    /// A set contains the same validator twice.
     #[error("a validator appears twice")]
     TwiceTheKey,
     /// An unknown fork number.
@@ -88,42 +88,42 @@ pub enum Reject {
     /// An entry's content cannot be decoded.
     #[error("{0}")]
     Content(#[from] DecodeError),
-    /// An entry's content has none of the encodings of its duty.
+    /// Part of the message is not in any of its valid encodings. The string says which part.
     #[error("malformed {0}")]
     Malformed(&'static str),
     /// An attestation is for no committee or for several.
     #[error("the attestation is not for exactly one committee")]
     Committee,
-    /// A validator needs at least one contribution, ordered by subcommittee.
+    /// A validator's list of sync committee contributions is empty, too large, or not sorted by subcommittee.
     #[error("there is no contribution, or they are not ordered by subcommittee")]
     Contributions,
-    /// An unknown announcement of a key ceremony, or one whose name and type do not match.
+    /// A ceremony announcement has an unknown topic, or a type that does not match its topic.
     #[error("unknown announcement {0:?}")]
     Announcement(String),
     /// The message belongs to another ceremony.
     #[error("it belongs to the key ceremony of a different cluster definition")]
     OtherCeremony,
-    /// A message of a key ceremony that is for another share, or claims another sender.
+    /// A ceremony message is addressed to a different share, or claims a different sender.
     #[error("it is for share or peer {found}, not {expected}")]
     Addressee {
-        /// The number in the message.
+        /// The share or peer number in the message.
         found: u32,
-        /// The one it should have.
+        /// The share or peer number that was expected.
         expected: u32,
     },
-    /// Signatures of a key ceremony with an unknown slot. The slot says what was signed.
+    /// A ceremony's signature set has an unknown slot value. In a ceremony, the slot identifies what was signed.
     #[error("slot {0} has no meaning in a DKG")]
     SignedSlot(u64),
     /// The share index is not the sender's.
     #[error("{0}")]
     Sender(#[from] BindFault),
-    /// Priorities that name another node than the one that sends them, or none of the cluster.
+    /// A priority message claims to be from a node that is not its sender, or not in the cluster.
     #[error("the preferences are for a different node")]
     PeerIdentity,
-    /// Priorities that cannot be scored.
+    /// A priority message cannot be scored.
     #[error("{0}")]
     Priorities(#[from] PriorityError),
-    /// A time is missing or out of range.
+    /// A timestamp is missing or out of range.
     #[error("the time {0} is missing or out of range")]
     Time(&'static str),
     /// The commit hash is neither 7 hex digits nor `unknown`.

@@ -11,7 +11,7 @@ use qbft::PeerIndex;
 #[derive(Clone, Debug)]
 pub struct ShareMap<P>(BTreeMap<P, ShareIndex>);
 
-/// Why a share is not the sender's.
+/// The reason why a share index could not be bound to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BindFault {
     /// A participant has no valid share index. All its signatures would be lost.
@@ -20,7 +20,7 @@ pub enum BindFault {
     /// The sender is not a participant.
     #[error("the sender is not a participant")]
     UnknownPeer,
-    /// The share is not the sender's.
+    /// The share index in the message belongs to someone other than the sender.
     #[error("share {claimed} is not the sender's")]
     ForeignShare {
         /// The share index in the message.
@@ -29,10 +29,10 @@ pub enum BindFault {
 }
 
 impl<P: Ord + Copy> ShareMap<P> {
-    /// The shares of `peers`. Other entries of `numbers` are ignored.
+    /// Builds the map by looking up each of `peers` in `numbers`. Other entries of `numbers` are ignored.
     ///
     /// # Errors
-    /// [`BindFault::MissingShare`]: a peer without a number from 1 to 255.
+    /// [`BindFault::MissingShare`] if a peer has no share number from 1 to 255.
     pub fn new(
         peers: impl IntoIterator<Item = P>,
         numbers: &BTreeMap<P, i64>,
@@ -45,7 +45,7 @@ impl<P: Ord + Copy> ShareMap<P> {
         peers.into_iter().map(share).collect::<Result<_, _>>().map(ShareMap)
     }
 
-    /// The claimed share, if it is the sender's own.
+    /// Returns the claimed share index, after checking that it belongs to the sender.
     ///
     /// # Errors
     /// [`BindFault::UnknownPeer`] and [`BindFault::ForeignShare`]; the sender is at fault.
@@ -60,12 +60,12 @@ impl<P: Ord + Copy> ShareMap<P> {
 }
 
 impl ShareMap<PeerIndex> {
-    /// The shares of a cluster's `peers`: position plus one (docs/protocol/wire.md 1.1).
+    /// Builds the map for a cluster of `peers` nodes. Each share index is the node's position plus one (docs/protocol/wire.md 1.1).
     pub fn by_position(peers: usize) -> ShareMap<PeerIndex> {
         ShareMap::by_number((0..u8::MAX).take(peers).map(PeerIndex))
     }
 
-    /// The shares of operators whose indices may have gaps: index plus one.
+    /// Builds the map for operators whose indices may have gaps. Each share index is the operator's index plus one.
     pub fn by_number(peers: impl IntoIterator<Item = PeerIndex>) -> ShareMap<PeerIndex> {
         let share = |peer: PeerIndex| Some((peer, ShareIndex::new(peer.0.checked_add(1)?)?));
         ShareMap(peers.into_iter().filter_map(share).collect())

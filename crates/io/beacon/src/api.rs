@@ -15,54 +15,54 @@ use eth::{Address, Fork, Root, Slot, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Fork of the body, in lower case: `fulu`.
+/// The header that gives the fork of the body, in lower case, such as `fulu`.
 pub const CONSENSUS_VERSION: &str = "eth-consensus-version";
-/// Whether a produced block is blinded: `true` or `false`.
+/// The header that says whether a produced block is blinded: `true` or `false`.
 pub const PAYLOAD_BLINDED: &str = "eth-execution-payload-blinded";
-/// Who built the payload of a produced block: `engine` or `builder`. Only Lodestar knows this header.
+/// The header that says who built a produced block's payload: `engine` or `builder`. Only Lodestar uses it.
 pub(crate) const PAYLOAD_SOURCE: &str = "eth-execution-payload-source";
-/// Whether a produced block of Gloas comes with its payload: `true` or `false`.
+/// The header that says whether a produced Gloas block comes with its payload: `true` or `false`.
 pub(crate) const PAYLOAD_INCLUDED: &str = "eth-execution-payload-included";
-/// Whether a submitted payload comes with its blobs: `true` or `false`.
+/// The header that says whether a submitted payload comes with its blobs: `true` or `false`.
 pub const BLOBS_INCLUDED: &str = "eth-blob-data-included";
-/// The builder that has the payload of a produced block of Gloas; submitted with the signed block.
+/// The header with the URL of the builder that has a produced Gloas block's payload. It is sent back with the signed block.
 pub(crate) const BUILDER_URL: &str = "eth-builder-url";
-/// Value of the execution payload in Wei, decimal.
+/// The header with the execution payload's value, in Wei, as a decimal number.
 pub const PAYLOAD_VALUE: &str = "eth-execution-payload-value";
-/// Reward of the proposer paid by the consensus layer in Wei, decimal.
+/// The header with the proposer's consensus layer reward, in Wei, as a decimal number.
 pub const BLOCK_VALUE: &str = "eth-consensus-block-value";
 
-/// Most bytes of a single small item, such as an exit, that are read.
+/// The maximum body size for a single small item, such as an exit, in bytes.
 pub(crate) const ITEM_BODY_MAX: usize = 4 << 10;
-/// Most bytes of a submitted list (attestations, validator ids) that are read. The longest are the selections of a
-/// whole epoch: 280 bytes of JSON for each validator, 2.8 MB for ten thousand.
+/// The maximum body size for a submitted list (attestations, validator ids), in bytes. The largest lists are a whole epoch's selection
+/// proofs: 280 bytes of JSON per validator, or 2.8 MB for ten thousand.
 pub const LIST_BODY_MAX: usize = 8 << 20;
-/// Most items of a submitted list.
+/// The maximum number of items in a submitted list.
 pub const LIST_ITEMS_MAX: usize = 1 << 16;
-/// Most bytes of a block, with its blobs, that are read, in JSON or SSZ.
+/// The maximum body size for a block with its blobs, in JSON or SSZ.
 ///
-/// JSON has two letters for a byte. A block is at most 10 MiB (`MAX_PAYLOAD_SIZE` of the network): 20 MiB. A blob of
-/// Fulu is 131 072 bytes with 128 proofs of 48 bytes: 275 kB. Today's schedule allows 21 of them, 5.5 MiB. The
-/// limit allows 72, the design goal of Fulu (EIP-7594): 18.9 MiB.
+/// JSON takes two characters per byte. A block is at most 10 MiB (the network's `MAX_PAYLOAD_SIZE`), or 20 MiB as JSON. A Fulu blob is
+/// 131,072 bytes plus 128 proofs of 48 bytes, or 275 kB as JSON. Today's schedule allows 21 blobs (5.5 MiB). This limit allows 72 (18.9
+/// MiB), which is Fulu's design goal (EIP-7594).
 pub const BLOCK_BODY_MAX: usize = 40 << 20;
 
-/// The plain envelope: `{"data": …}`.
+/// The Beacon API's plain response envelope: `{"data": …}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data<T> {
-    /// The answer itself.
+    /// The content of the response.
     pub data: T,
 }
 
-/// The envelope of data that depends on the fork.
+/// The Beacon API's response envelope for data whose format depends on the fork.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versioned<T> {
-    /// The fork of the answer.
+    /// The fork that `data` is encoded for.
     pub version: Fork,
-    /// The answer itself.
+    /// The content of the response.
     pub data: T,
 }
 
-/// The envelope of duties. They are valid as long as the dependent root does not change.
+/// The Beacon API's response envelope for duties. The duties are valid as long as the dependent root does not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dependent<T> {
     /// The block the duties were computed from.
@@ -74,10 +74,10 @@ pub struct Dependent<T> {
     pub data: T,
 }
 
-/// The error body of the Beacon API. `failures` is there only for submitted lists.
+/// The body of a Beacon API error response. `failures` is present only if the request submitted a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorBody {
-    /// The HTTP status again.
+    /// The HTTP status code, repeated in the body.
     pub code: u16,
     /// What went wrong.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
@@ -90,22 +90,22 @@ pub struct ErrorBody {
 /// Why one item of a submitted list was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexedFailure {
-    /// Position in the submitted list, from 0.
+    /// The item's zero-based index in the submitted list.
     #[serde(deserialize_with = "number_or_text")]
     pub index: usize,
-    /// Why.
+    /// The reason why the item was rejected.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub message: String,
 }
 
-/// `GET /eth/v1/node/syncing`.
+/// A beacon node's sync status, as returned by `GET /eth/v1/node/syncing`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Syncing {
     /// Slot of the node's head.
     pub head_slot: Slot,
     /// How many slots the head is behind.
     pub sync_distance: Slot,
-    /// Whether the node is syncing. Its answers are then outdated.
+    /// Whether the node is syncing, in which case its responses are outdated.
     pub is_syncing: bool,
     /// Whether the execution payload of the head is not yet verified.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
@@ -115,7 +115,7 @@ pub struct Syncing {
     pub el_offline: bool,
 }
 
-/// `GET /eth/v1/node/peer_count`.
+/// A beacon node's peer counts, as returned by `GET /eth/v1/node/peer_count`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerCount {
     /// Peers with an open connection.
@@ -153,19 +153,19 @@ pub struct ProposerPreparation {
     pub fee_recipient: Address,
 }
 
-/// How strictly a beacon node checks a block before it broadcasts it, the weakest first.
+/// How strictly a beacon node validates a block before broadcasting it. The variants go from weakest to strictest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BroadcastValidation {
-    /// The checks of the gossip network.
+    /// Only the lightweight gossip checks.
     Gossip,
-    /// All but the transactions.
+    /// All consensus checks, except for validating the execution payload's transactions.
     Consensus,
-    /// Also checks that the proposer has not signed another block.
+    /// The consensus checks, plus a check that the proposer has not signed another block.
     ConsensusAndEquivocation,
 }
 
 impl BroadcastValidation {
-    /// The name in the query.
+    /// Returns the value for the `broadcast_validation` query parameter.
     pub fn name(self) -> &'static str {
         match self {
             BroadcastValidation::Gossip => "gossip",
@@ -174,7 +174,7 @@ impl BroadcastValidation {
         }
     }
 
-    /// Parses a name. An unknown name means the strictest level, so that the block is not refused.
+    /// Parses a `broadcast_validation` value. An unknown value selects the strictest level, so that the block is not rejected.
     pub fn of_name(name: &str) -> BroadcastValidation {
         let known = [BroadcastValidation::Gossip, BroadcastValidation::Consensus];
         let known = known.into_iter().find(|level| level.name() == name);
@@ -182,27 +182,27 @@ impl BroadcastValidation {
     }
 }
 
-/// A block without its body.
+/// A block's root, slot and parent, taken from its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockSummary {
     /// Hash tree root of the block.
     pub root: Root,
-    /// Its slot.
+    /// The block's slot.
     pub slot: Slot,
-    /// Its parent's root.
+    /// The root of the parent block.
     pub parent_root: Root,
-    /// Whether its execution payload is not yet verified.
+    /// Whether the block's execution payload has not been verified yet.
     pub execution_optimistic: bool,
 }
 
-/// The data of a `head` event. `head_v2` has other names for the same roots.
+/// The data of a `head` event. A `head_v2` event has the same roots under different field names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeadEvent {
     /// Slot of the new head.
     pub slot: Slot,
-    /// Its block root.
+    /// The block root of the new head.
     pub block: Root,
-    /// Whether it is the first block of its epoch.
+    /// Whether the new head is the first block of its epoch.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub epoch_transition: bool,
     /// Attester duties of the head's epoch are valid as long as this root does not change.
@@ -212,19 +212,19 @@ pub struct HeadEvent {
     /// not change.
     #[serde(default, deserialize_with = "eth::optional::or_default", alias = "next_epoch_dependent_root")]
     pub current_duty_dependent_root: Root,
-    /// Whether its execution payload is not yet verified.
+    /// Whether the head's execution payload has not been verified yet.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub execution_optimistic: bool,
 }
 
 impl HeadEvent {
-    /// The topics of new heads. Beacon nodes support one or both of them; the second one is deprecated.
+    /// The event topics that announce a new head. Beacon nodes support one or both of them; `head` is deprecated.
     pub const TOPICS: [&str; 2] = ["head_v2", "head"];
 
-    /// Reads the data of an event with one of these topics.
+    /// Parses the data of a `head` or `head_v2` event.
     ///
     /// # Errors
-    /// It is not what the Beacon API defines.
+    /// The data does not match the Beacon API's definition.
     pub fn read(topic: &str, data: &str) -> Result<HeadEvent, serde_json::Error> {
         if topic == "head_v2" {
             return serde_json::from_str::<Data<HeadEvent>>(data).map(|event| event.data);
@@ -232,7 +232,7 @@ impl HeadEvent {
         serde_json::from_str(data)
     }
 
-    /// Whether the data of a head event says that the head's payload is present. Only `head_v2` tells.
+    /// Whether a head event's data says that the head's payload is present. Only `head_v2` events report this, so other data yields `None`.
     pub fn has_payload(data: &str) -> Option<bool> {
         let event: Value = serde_json::from_str(data).ok()?;
         match event["data"]["payload_status"].as_str()? {
@@ -243,10 +243,11 @@ impl HeadEvent {
     }
 }
 
-/// Whether an error message means that the beacon node already has the submitted object. Several nodes of a cluster
-/// submit the same one, so this counts as success, and so does an aggregate with more voters. Beacon nodes word it
-/// differently (`PriorAttestationKnown`, `BLOCK_ERROR_ALREADY_KNOWN`, `AttestationSupersetKnown`, `duplicate block`),
-/// so only letters are compared. The specification's gossip rules say `already seen` or `not the first valid`.
+/// Whether an error message means that the beacon node already has the submitted object, or an aggregate with more attesters. Several nodes
+/// of a cluster submit the same object, so this counts as success.
+///
+/// Beacon nodes word the error differently (`PriorAttestationKnown`, `BLOCK_ERROR_ALREADY_KNOWN`, `AttestationSupersetKnown`, `duplicate
+/// block`), so only letters are compared. The specification's gossip rules say `already seen` or `not the first valid`.
 pub(crate) fn is_already_known(message: &str) -> bool {
     if may_be_importing(message) {
         return false;
@@ -267,18 +268,19 @@ pub(crate) fn is_already_known(message: &str) -> bool {
 }
 
 impl IndexedFailure {
-    /// Whether the beacon node will refuse the item for good. Other refusals may end, as when the beacon node gets the block that a
-    /// vote names, or when its clock reaches the vote's slot.
+    /// Whether the beacon node's rejection of this item is permanent. Other rejections may clear, for example once the beacon node receives
+    /// the attested block, or its clock reaches the attestation's slot.
     pub fn is_final(&self) -> bool {
         let letters = letters(&self.message);
         ["signature", "pastslot"].iter().any(|words| letters.contains(words))
     }
 }
 
-/// Whether an error message may mean that the beacon node is importing the submitted block from the network. Lodestar says
-/// `REPEAT_PROPOSAL` also of a conflicting block, and `duplicate column index` as soon as one column has arrived. Flashbots' relay says
-/// `already delivered` to the later of two simultaneous requests, but also of a conflicting block. The specification's rules for a
-/// repeated block or sidecar do not compare the block's root either.
+/// Whether an error message may mean that the beacon node is already importing the submitted block from the network.
+///
+/// These messages are ambiguous. Lodestar also returns `REPEAT_PROPOSAL` for a conflicting block, and returns `duplicate column index` as
+/// soon as one column has arrived. Flashbots' relay returns `already delivered` for the later of two simultaneous requests, but also for a
+/// conflicting block. The specification's rules for a repeated block or sidecar do not compare block roots either.
 pub(crate) fn may_be_importing(message: &str) -> bool {
     const REPEATED: [&str; 6] = [
         "repeatproposal",
@@ -304,7 +306,7 @@ fn letters(message: &str) -> String {
     message.chars().filter(char::is_ascii_alphabetic).map(|letter| letter.to_ascii_lowercase()).collect()
 }
 
-/// Some nodes write list positions as text.
+/// Deserializes a list index from a number or a string, because some beacon nodes send it as a string.
 fn number_or_text<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<usize, D::Error> {
     use serde::de::Error;
     match Value::deserialize(deserializer)? {

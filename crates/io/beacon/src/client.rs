@@ -1,11 +1,12 @@
-//! A client of one or several beacon nodes that follow the same chain.
+//! A Beacon API client for one or more beacon nodes (*endpoints*) that follow the same chain.
 //!
-//! The client asks and reports, and its caller judges: the caller names one endpoint for a query, or ranks them all (`ranking.rs`).
-//! If the best one fails, the next one is asked at once; if it is slow, the next one is asked as well, and the first good answer wins
-//! (`failover.rs`). Submissions go to all endpoints (`submit.rs`), and each must acknowledge what it needs to build our blocks
-//! (`proposers.rs`). Blocks are submitted until their duty ends (`publication.rs`). An endpoint of another chain is refused
-//! (`network.rs`). Every answer has a size limit (`call.rs`), and a deadline (`exchange.rs`).
-//! `reporting.rs` decides what the log says of an endpoint.
+//! The client sends requests and reports the results, but the caller assesses the endpoints: it either picks one for a query, or ranks them
+//! all (`ranking.rs`). If the best endpoint fails, the next one is queried at once. If it is slow, the next one gets a hedged request, and
+//! the first good response wins (`failover.rs`).
+//!
+//! Submissions go to all endpoints (`submit.rs`), and each must acknowledge the data that it needs to build our blocks (`proposers.rs`).
+//! Blocks are resubmitted until their duty ends (`publication.rs`). An endpoint on a different chain is rejected (`network.rs`). Every
+//! response has a size limit (`call.rs`) and a deadline (`exchange.rs`). `reporting.rs` decides what is logged about an endpoint.
 
 mod attestations;
 mod blocks;
@@ -86,26 +87,27 @@ pub(crate) use sse::read as read_events;
 pub use subscriptions::Subscription;
 pub(crate) use validators::{Liveness, ValidatorList, ValidatorQuery};
 
-/// The client. It is cheap to clone; clones share connections and the health of the endpoints.
+/// A Beacon API client that fails over between several beacon nodes. It is cheap to clone; clones share connections and endpoint health.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
-    /// Shared by the clones of a client that [`noting_source`](Client::noting_source) has returned.
+    /// The position of the first endpoint whose response was used. Set up by [`noting_source`](Client::noting_source), and shared by that
+    /// client's clones.
     source: Option<Arc<OnceLock<usize>>>,
-    /// The position of the only endpoint that is asked, if [`at`](Client::at) has named one.
+    /// The position of the only endpoint to query, if [`at`](Client::at) has selected one.
     only: Option<usize>,
-    /// When the answers become useless, if [`until`](Client::until) has said so.
+    /// The time after which responses are useless, if [`until`](Client::until) has set one.
     deadline: Option<tokio::time::Instant>,
-    /// The callback of [`observing_publications`](Client::observing_publications).
+    /// The callback that was set with [`observing_publications`](Client::observing_publications).
     publication_observer: Option<PublicationObserver>,
 }
 
 pub(crate) struct Inner {
     config: ClientConfig,
     endpoints: Vec<Arc<Endpoint>>,
-    /// The genesis that every endpoint must have: the known chain's, or else that of the first endpoint that answered.
+    /// The genesis that every endpoint must have: the known chain's, or else that of the first endpoint to respond.
     genesis: RwLock<Option<Genesis>>,
-    /// The configuration with which every endpoint must agree up to the present.
+    /// The chain configuration that every endpoint must match up to the current epoch.
     followed: RwLock<Option<Spec>>,
     metrics: ClientMetrics,
     ranking: watch::Sender<Ranking>,
@@ -114,9 +116,9 @@ pub(crate) struct Inner {
     is_watched: AtomicBool,
     /// How strictly beacon nodes check our blocks before they broadcast them.
     validation: Mutex<RequestedValidation>,
-    /// The builders of the blocks that were produced last, the latest first.
+    /// The builders of the most recently produced blocks, newest first.
     builders: Mutex<VecDeque<ChosenBuilder>>,
-    /// The block that was published last. Its payload goes after it.
+    /// The root of the most recently published block. A payload is submitted only after its block.
     published_block: watch::Sender<Root>,
     sync_cache: Mutex<sync_cache::SyncCache>,
 }
@@ -156,7 +158,7 @@ impl Client {
         })
     }
 
-    /// The endpoints in the configured order, without credentials.
+    /// Returns the endpoints' addresses in the configured order, without credentials.
     pub fn endpoints(&self) -> Vec<String> {
         self.inner.endpoints.iter().map(|endpoint| endpoint.name().to_owned()).collect()
     }
@@ -166,7 +168,7 @@ impl Client {
         self.inner.endpoints.len() > 1
     }
 
-    /// The length of a slot; that of mainnet until a chain is followed.
+    /// Returns the slot duration. Until `follow` has set the chain's configuration, this is mainnet's 12 seconds.
     fn slot_duration(&self) -> Duration {
         Duration::from_millis(
             self.inner.followed.read().as_ref().map_or(12_000, |spec| spec.slot_duration_ms),

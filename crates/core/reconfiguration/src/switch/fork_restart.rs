@@ -7,10 +7,12 @@ use qbft::PeerIndex;
 
 use super::{MAX_TURNS_LEFT_TO_BLOCKS, own_slot, restart_meets_proposal};
 
-/// A node must follow a schedule so many epochs before it matters. Proposer preferences are signed an epoch ahead.
+/// A node must adopt a new fork schedule this many epochs before the change takes effect, because proposer preferences are signed an epoch
+/// ahead.
 const LEAD_EPOCHS: u64 = 2;
 
-/// A restart that waits for the operator's turn, since operators often update their beacon nodes together.
+/// A pending restart to adopt a new fork schedule. The nodes take turns to restart, since operators often update their beacon nodes at the
+/// same time.
 pub struct ForkRestart<'a> {
     me: PeerIndex,
     nodes: usize,
@@ -20,18 +22,19 @@ pub struct ForkRestart<'a> {
 }
 
 impl<'a> ForkRestart<'a> {
-    /// The node runs with the schedule `followed`, and its beacon nodes have `reported` another.
+    /// Creates a pending restart for a node that runs with the fork schedule `followed`, while its beacon nodes report the schedule
+    /// `reported`.
     pub fn new(me: PeerIndex, nodes: usize, followed: &'a Spec, reported: &'a Spec) -> ForkRestart<'a> {
         ForkRestart { me, nodes, followed, reported, left_to_blocks: 0 }
     }
 
-    /// Whether the schedules differ so soon that the restart cannot wait.
+    /// Whether the two fork schedules diverge so soon that the node must restart without waiting for its turn.
     pub fn is_urgent(&self, now: Slot) -> bool {
         let soon = Epoch(self.followed.epoch_of(now).0 + LEAD_EPOCHS);
         self.followed.require_same(self.reported, soon).is_err()
     }
 
-    /// Whether the node restarts at the end of this slot. Call it once in each slot.
+    /// Whether the node should restart at the end of this slot. Call this once per slot.
     pub fn is_due(&mut self, now: Slot, proposals: &BTreeSet<Slot>) -> bool {
         if self.is_urgent(now) {
             return true;

@@ -1,27 +1,27 @@
-//! Describes the switch to the next cluster lock as a list of file operations. The node's store and the simulator's disks both carry out
-//! this list.
+//! Describes the switch to the next cluster lock as a list of file operations. The node's store and the simulator's disks both execute this
+//! list.
 //!
 //! A node may be killed between any two operations. At its next start, the node builds the list again and runs it from the top. So every
 //! operation must be safe to repeat.
 
 use eth::Epoch;
 
-/// The facts about a switch to the next lock. [`Plan::operations`] derives the file operations from them.
+/// The inputs for a switch to the next cluster lock. [`Plan::operations`] derives the file operations from them.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// Whether an earlier attempt has come as far as [`Operation::MarkSwitching`].
+    /// Whether an earlier attempt got as far as [`Operation::MarkSwitching`].
     pub has_begun: bool,
-    /// Whether the next lock comes from a backup or a parcel.
+    /// Whether the next lock was recovered from a backup or a share bundle.
     pub is_recovered: bool,
     /// The last epoch of the old shares; `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether another change has replaced the present key shares. The operators' reports must prove this.
+    /// Whether the operators' signed reports prove that another change has replaced the current key shares.
     pub have_shares_ended: bool,
     /// Whether the new key shares take over the pending exits (see [`carries_exits`](super::carries_exits)).
     pub carries_exits: bool,
 }
 
-/// One durable change of a node's directory.
+/// One step of the switch to the next cluster lock: a durable change to the node's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Move the next lock's directory to the archive. The node does not switch to it.
@@ -37,23 +37,23 @@ pub enum Operation {
     },
     /// Record on disk that the switch must be finished before the node runs.
     MarkSwitching,
-    /// Copy the old lock to the archive of former locks.
+    /// Copy the old lock to the archive of previous locks.
     ArchiveLock,
     /// Mark the node as restored.
     MarkRestored,
-    /// Record the replaced lock as a former lock in the *ends* file. That file lists the node's locks, with the operators' reports of each
+    /// Record the old lock as replaced in `lock-ends.json`. That file lists the node's locks, with the operators' reports of each
     /// replacement.
     StoreReplacementProofs {
         /// Whether the node adds its own signed report to the file. The report says that the lock was replaced.
         add_own_report: bool,
     },
-    /// Move the new keystores into the node's directory of keystores.
+    /// Move the new keystores into the node's keystore directory.
     BringKeystores,
     /// Archive the keystores that the next lock does not use.
     ArchiveKeystores,
     /// Archive the slashing ledger of the old key shares.
     ArchiveLedger,
-    /// Replace the old shares' selection proofs and partial exits.
+    /// Delete the old shares' selection proofs and partial exits, and install the new shares' partial exits.
     ReplaceSignatures,
     /// Record on disk that the new shares take over after this epoch.
     NoteBegin(Epoch),
@@ -65,14 +65,14 @@ pub enum Operation {
     /// Transfer the node's data about its peers to the next lock. The peers' watermarks are stored under the peers' new positions, and the
     /// new peer addresses are moved into place. The old lock's suggestions are deleted.
     CarryOverFiles,
-    /// Replace the present cluster lock with the next one.
+    /// Replace the current cluster lock with the next one.
     ReplaceLock,
     /// Delete the directory of the next lock. This is the last step of the switch.
     RemoveNext,
 }
 
 impl Plan {
-    /// Returns the operations of the switch, in the order in which they must be carried out.
+    /// Returns the operations of the switch, in the order in which they must be executed.
     pub fn operations(&self) -> Vec<Operation> {
         use Operation::*;
 

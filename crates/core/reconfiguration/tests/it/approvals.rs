@@ -192,7 +192,7 @@ fn no_node_combines_exits_for_files_and_they_stay_open_until_their_author_has_th
     );
 }
 
-/// A node that is restored from an older backup has lost its record, and learns the holder again from its peers' statements.
+/// A node that is restored from an older backup has lost its record, and learns the holder again from its peers' signed messages.
 #[test]
 fn every_node_names_the_holder_of_exit_files_and_their_author_only_once_it_has_them() {
     let holder_at = |scene: &Scene, node: usize, id| {

@@ -1,4 +1,4 @@
-//! Statements and questions, as they are stored and sent. Nodes of different releases hash and sign these bytes.
+//! Tests the stored and wire formats of signed messages and queries. Nodes of different releases hash and sign these bytes.
 
 use cluster::NodeKey;
 use eth::{Address, Epoch, Root, SignatureBytes};

@@ -1,4 +1,4 @@
-//! Boards of a small cluster, whose operators suggest, approve and lie.
+//! Tests the suggestion pools of a small cluster whose operators suggest, approve and lie.
 
 mod approvals;
 mod bad_input;

@@ -1,4 +1,4 @@
-//! The boards of one lock.
+//! A test fixture with one suggestion pool for each operator in a cluster lock.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl Scene {
         Scene { lock, keys, pools }
     }
 
-    /// Suggests, and lets all hear of it.
+    /// Creates a suggestion and propagates it to all nodes.
     pub(crate) fn suggest(&mut self, author: usize, content: Content) -> Id {
         let id = self.pools[author].suggest(content, NOW, USUAL_LIFETIME_S).expect("it is possible").id();
         self.spread();
@@ -48,7 +48,7 @@ impl Scene {
         self.spread();
     }
 
-    /// Every node asks every other one once.
+    /// Makes every node query every other node once.
     pub(crate) fn spread(&mut self) {
         let nodes = self.pools.len();
         for (requester, requested) in
@@ -61,7 +61,7 @@ impl Scene {
         }
     }
 
-    /// A statement that an operator signs past its board.
+    /// Signs a message as `operator`, bypassing that operator's suggestion pool.
     pub(crate) fn signed(&self, operator: u8, body: Body) -> SignedMessage {
         SignedMessage::sign(self.lock.lock_hash, PeerIndex(operator), body, &self.keys[usize::from(operator)])
     }

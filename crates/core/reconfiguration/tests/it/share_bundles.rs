@@ -1,4 +1,4 @@
-//! Which parcels a node takes, and which its peers keep.
+//! Tests which share bundles a node accepts, and which ones its peers keep.
 
 use eth::{Epoch, Root};
 use reconfiguration::share_bundle::{Generation, Label};

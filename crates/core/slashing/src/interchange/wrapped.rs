@@ -1,6 +1,6 @@
-//! Extracts an interchange file from a response of the keymanager API.
+//! Extracts an interchange file from a keymanager API response.
 //!
-//! A validator client that deletes keys over the keymanager API answers with the keys' history: `{"data": […], "slashing_protection":
+//! A validator client that deletes keys over the keymanager API responds with the keys' history: `{"data": […], "slashing_protection":
 //! "{…}"}`. The field `slashing_protection` holds the interchange file as a JSON string.
 //!
 //! Three variants occur. Nimbus has sent the field as an object. Lodestar has named the field `slashingProtection`. A user's script may
@@ -17,13 +17,13 @@ use crate::Error;
 const BOTH_INTERCHANGE_AND_RESPONSE: &str =
     "the file contains one signing history nested inside another: put each in its own file";
 
-/// The two fields that distinguish a response of the keymanager API from a plain interchange file.
+/// The two fields that distinguish a keymanager API response from a plain interchange file.
 #[derive(Deserialize)]
 struct KeymanagerResponse<'a> {
-    /// Only a response of the keymanager API has this field.
+    /// The embedded interchange file. Present only in a keymanager API response.
     #[serde(borrow, alias = "slashingProtection")]
     slashing_protection: Option<&'a RawValue>,
-    /// Only a plain interchange file has this field.
+    /// Present only in a plain interchange file.
     metadata: Option<IgnoredAny>,
 }
 

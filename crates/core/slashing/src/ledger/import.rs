@@ -36,9 +36,9 @@ pub struct Imported {
 /// An imported record that is slashable together with another record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// The validator.
+    /// The public key of the validator that the record belongs to.
     pub key: GroupKey,
-    /// The record.
+    /// The imported record that caused the conflict.
     pub record: Record,
     /// The slashing condition that the record breaks.
     pub why: Rejection,

@@ -17,7 +17,7 @@ pub struct MemoryStore {
     commits: usize,
 }
 
-/// How the next commit fails.
+/// A simulated disk failure to inject into the next commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Nothing is written (disk full, read-only).
@@ -48,7 +48,7 @@ impl MemoryStore {
         self.commits
     }
 
-    /// Whether a record with that signing root survives a power loss.
+    /// Whether a record with this signing root would survive a power loss.
     pub fn is_durable(&self, key: &GroupKey, signing_root: Root) -> bool {
         let is_wanted_record = |(validator, record): &(GroupKey, Record)| {
             validator == key && record.signing_root == Some(signing_root)

@@ -56,7 +56,7 @@ fn what_peers_have_seen_counts_as_signed() {
     assert_eq!(ledger.promise_handover(until(19)).expect("the store works"), Err(Epoch(20)));
 }
 
-/// A peer may report higher signatures after the promise. A repeated request still gets the same answer.
+/// A peer may report higher signatures after the promise. A repeated request still gets the same result.
 #[test]
 fn a_promise_that_stands_is_made_again_whatever_is_on_record() {
     let mut ledger = promised();

@@ -148,7 +148,7 @@ impl Node {
         Ok(self)
     }
 
-    /// A granted item must not conflict with anything signed before. Repetitions are allowed.
+    /// A granted item must not conflict with anything signed before. Exact repeats are allowed.
     fn sign(&mut self, items: &[Item]) -> Result<(), TestCaseError> {
         for granted in send_request(&mut self.ledger, items) {
             let is_before_handover = self.promised.is_none_or(|last| epoch_of(&granted) <= last);
@@ -237,7 +237,7 @@ proptest! {
         let signed = exporter.export().data.into_iter().flat_map(|history| {
             history.signed_attestations.into_iter().map(move |vote| (history.pubkey, vote))
         });
-        // What was signed is worth asking again, with its own root.
+        // Also probe each exported attestation again, with its own signing root.
         let repeats = signed.filter_map(|(pubkey, vote)| Some(Item {
             key: GroupKey(pubkey),
             what: Signable::Attestation { source: vote.source_epoch, target: vote.target_epoch },

@@ -52,7 +52,7 @@ pub(crate) fn permit<S: Store>(ledger: &mut Ledger<S>, items: Vec<Item>) -> Perm
     ledger.permit(request(items)).expect("the store works")
 }
 
-/// The answer for one item, which is recorded if granted.
+/// Requests a permit for one item and returns the result. The item is recorded if it is granted.
 pub(crate) fn sign<S: Store>(ledger: &mut Ledger<S>, item: Item) -> Result<(), Rejection> {
     let permit = permit(ledger, vec![item]);
     match permit.refused() {
@@ -68,7 +68,7 @@ pub(crate) fn sign<S: Store>(ledger: &mut Ledger<S>, item: Item) -> Result<(), R
     }
 }
 
-/// The code of the refusal, or `granted`.
+/// Returns the rejection code for the item, or `granted`.
 pub(crate) fn verdict<S: Store>(ledger: &mut Ledger<S>, item: Item) -> &'static str {
     sign(ledger, item).map_or_else(|rejection| rejection.code(), |()| "granted")
 }

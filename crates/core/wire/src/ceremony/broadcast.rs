@@ -1,5 +1,5 @@
-//! The envelopes of announcements (docs/protocol/wire.md 6.3). Announcements are forwarded byte for byte as they were
-//! received.
+//! Encodes and decodes the envelopes that carry a ceremony's broadcast announcements and their endorsements (docs/protocol/wire.md 6.3).
+//! Announcements are forwarded byte for byte as they were received.
 
 use dkg::{EncodedAnnouncement, EndorsedAnnouncement, Input, RequestId, Topic};
 use qbft::PeerIndex;
@@ -9,23 +9,23 @@ use crate::charon::{any, shortened};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// The field of the announcement in a request and in a message.
+/// The protobuf field number of the announcement in an endorsement request. `IN_MESSAGE` is its number in the final broadcast.
 const IN_REQUEST: u32 = 3;
 const IN_MESSAGE: u32 = 2;
-/// More operators than a ceremony can have.
+/// The maximum number of endorsement signatures that are read. No ceremony has this many operators.
 const MAX_SIGNATURES: usize = 256;
 
-/// A request for an endorsement.
+/// Encodes a request for a peer to endorse (sign) an announcement.
 pub(super) fn request(topic: Topic, announcement: &[u8]) -> Vec<u8> {
     envelope(topic, IN_REQUEST, announcement)
 }
 
-/// The response to a request for an endorsement.
+/// Encodes the response to an endorsement request, which carries the endorsing signature.
 pub fn response(topic: Topic, signature: &[u8; 65]) -> Vec<u8> {
     envelope(topic, 2, signature)
 }
 
-/// An announcement with the endorsements of all operators.
+/// Encodes an announcement together with every operator's endorsement.
 pub(super) fn message(announcement: &EndorsedAnnouncement) -> Vec<u8> {
     let EndorsedAnnouncement { announcement, signatures } = announcement;
     let mut out = envelope(announcement.content.topic(), IN_MESSAGE, &announcement.wire);
@@ -35,7 +35,7 @@ pub(super) fn message(announcement: &EndorsedAnnouncement) -> Vec<u8> {
     out
 }
 
-/// The topic of an envelope.
+/// Reads the announcement topic from an encoded envelope.
 pub(super) fn topic(envelope: &[u8]) -> Result<Topic, Reject> {
     let id = only(envelope, 1)?;
     content::topic(id).ok_or_else(|| Reject::Announcement(shortened(&String::from_utf8_lossy(id))))
@@ -83,12 +83,12 @@ fn envelope(topic: Topic, number: u32, content: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A field that is not repeated. The last occurrence counts, and a missing field is empty.
+/// Reads a non-repeated protobuf field. The last occurrence wins, and a missing field reads as empty.
 pub(super) fn only(message: &[u8], number: u32) -> Result<&[u8], Reject> {
     all(message, number).last().unwrap_or(Ok(&[]))
 }
 
-/// All fields of that number.
+/// Iterates over every occurrence of the length-delimited protobuf field with this number.
 fn all(message: &[u8], number: u32) -> impl Iterator<Item = Result<&[u8], Reject>> {
     Fields::of(message).filter_map(move |field| match field {
         Ok(Field::Bytes(found, bytes)) if found == number => Some(Ok(bytes)),

@@ -1,4 +1,4 @@
-//! Received messages of a ceremony, not yet decoded.
+//! Ceremony messages as they are received, before decoding, and the channels that they arrive on.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use dkg::RequestId;
 use qbft::PeerIndex;
 use zeroize::Zeroize;
 
-/// The kind of a message. Journals contain the numbers, so they must never change.
+/// The kind of a ceremony message. Ceremony journals store the discriminants, so these must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Channel {
@@ -16,17 +16,17 @@ pub enum Channel {
     Endorsement = 2,
     /// A peer's announcement with the endorsements of all operators.
     Announcement = 3,
-    /// A dealer's secret shares for us.
+    /// A dealer's secret shares for this node.
     Shares = 4,
-    /// The signatures of a peer's shares.
+    /// The partial signatures that a peer made with its new key shares.
     Signatures = 5,
-    /// A dealer's shares for one validator, sealed for each member.
+    /// A dealer's shares for one validator, each encrypted to its recipient.
     Deals = 6,
-    /// A member's verdicts on the dealers' shares for one validator.
+    /// A member's report of whether each dealer's share for one validator is valid.
     Responses = 7,
-    /// The shares that members have complained about, published.
+    /// The shares that a dealer publishes after members have complained about them.
     Justifications = 8,
-    /// The key of a peer's share of one validator.
+    /// The public key of a peer's key share for one validator.
     ShareKeys = 9,
 }
 
@@ -44,28 +44,28 @@ impl Channel {
         Channel::ShareKeys,
     ];
 
-    /// Its number in journals.
+    /// Returns the number that identifies this channel in ceremony journals.
     pub fn number(self) -> u8 {
         self as u8
     }
 
-    /// The channel of that number.
+    /// Returns the channel with this journal number, or `None` if there is none.
     pub fn from_number(number: u8) -> Option<Channel> {
         Channel::ALL.into_iter().find(|channel| channel.number() == number)
     }
 }
 
-/// A message for the ceremony, still encoded. It may be secret: `Debug` does not show it, and dropping it wipes its
-/// memory.
+/// A received ceremony message that has not been decoded yet. It may contain secret shares, so `Debug` omits the bytes, and such a message
+/// is zeroized on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub struct IncomingMessage {
     /// The sender, which the connection has authenticated.
     pub from: PeerIndex,
-    /// Its kind.
+    /// The kind of the message.
     pub channel: Channel,
-    /// The message.
+    /// The encoded message.
     pub bytes: Vec<u8>,
-    /// Identifies the request, if the peer waits for an answer. Invalid after a restart.
+    /// Identifies the request, if the peer is waiting for a response. Invalid after a restart.
     pub request_id: Option<RequestId>,
 }
 

@@ -8,12 +8,12 @@ use sha2::{Digest as _, Sha256};
 use super::Channel;
 use crate::charon::SuiteVersion;
 
-/// The minor version of Charon whose protocol a ceremony follows. All operators need the same one.
+/// The minor version of Charon whose protocol a ceremony follows. All operators must use the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CharonVersion {
-    /// Version 1.0.0 of broadcasts: signatures cover only the content.
+    /// Charon v1.10, with broadcast protocol 1.0.0: signatures cover only the content.
     V1_10,
-    /// Version 2.0.0 of broadcasts: signatures cover ceremony, topic and content.
+    /// Charon v1.11, with broadcast protocol 2.0.0: signatures cover the ceremony, the topic and the content.
     V1_11,
 }
 
@@ -27,7 +27,8 @@ impl CharonVersion {
         SuiteVersion::read(version).is_some_and(|version| version.numbers == (1, minor))
     }
 
-    /// The protocol for the channel's messages. An endorsement is the answer on the stream of its request.
+    /// Returns the libp2p protocol name for the channel's messages. An endorsement is sent as the response on its request's stream, so both
+    /// share a protocol.
     pub fn protocol(self, channel: Channel) -> &'static str {
         match (channel, self) {
             (Channel::Endorse | Channel::Endorsement, CharonVersion::V1_10) => "/charon/dkg/bcast/1.0.0/sig",
@@ -43,7 +44,7 @@ impl CharonVersion {
         }
     }
 
-    /// What operators sign to endorse an announcement.
+    /// Computes the digest that operators sign to endorse an announcement.
     pub(crate) fn digest(self, session: &[u8; 32], id: &str, type_url: &str, value: &[u8]) -> Digest {
         let mut hash = Sha256::new();
         match self {

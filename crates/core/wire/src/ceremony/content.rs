@@ -1,4 +1,5 @@
-//! The content of announcements (docs/protocol/wire.md 6.4, 6.5, 6.7).
+//! Encodes and decodes the content of announcements, the messages that an operator broadcasts during a ceremony (docs/protocol/wire.md 6.4,
+//! 6.5, 6.7).
 
 use bls::Proof;
 use dkg::{Announcement, FrostCommitment, FrostKey, Topic};
@@ -12,7 +13,7 @@ use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 use crate::share_map::BindFault;
 
-/// Each topic with its name in broadcasts and the type of its message. Only Phalanx knows the last one.
+/// Maps each announcement topic to its broadcast id and its protobuf type URL. The last entry is specific to Phalanx.
 const TOPICS: [(Topic, &str, &str); 5] = [
     (
         Topic::FrostCommitments,
@@ -33,7 +34,8 @@ const TOPICS: [(Topic, &str, &str); 5] = [
     (Topic::SignedUpTo, "/phalanx/dkg/signed_up_to", "type.googleapis.com/phalanx.wire.SignedUpTo"),
 ];
 
-/// The most bytes of one entry: a point for each possible share, and the rest. Larger entries are not decoded.
+/// The maximum size of one entry in bytes: a curve point for each possible share, plus the other fields. Larger entries are rejected
+/// without decoding.
 const MAX_ENTRY: usize = 256 * 50 + 256;
 
 pub(super) fn names(topic: Topic) -> (&'static str, &'static str) {
@@ -118,17 +120,20 @@ impl Codec {
         Ok(FrostKey { validator, group: sized(&entry.group, "key")?, share: sized(&entry.share, "key")? })
     }
 
-    /// The position of an operator among the participants. It is below the operator's index if others do not take part.
+    /// Returns an operator's position among the ceremony's participants. It is lower than the operator's index if earlier operators are not
+    /// taking part.
     fn position(&self, peer: PeerIndex) -> Option<u32> {
         (0..).zip(&self.participants).find(|(_, other)| **other == peer).map(|(position, _)| position)
     }
 
-    /// The sender and recipient of an entry of ours. No `to` means everybody.
+    /// Builds the validator, sender and recipient fields for an outgoing FROST entry. If `to` is `None`, the entry is addressed to
+    /// everyone.
     pub(super) fn parties(&self, validator: u32, to: Option<PeerIndex>) -> proto::FrostParties {
         proto::FrostParties { validator, source: share_number(self.me), target: to.map_or(0, share_number) }
     }
 
-    /// The validator of an entry. The entry must name the sender, and `to` or everybody as its recipient.
+    /// Returns the validator number of a received FROST entry, after checking that its sender is `from` and its recipient is `to`. If `to`
+    /// is `None`, the entry must be addressed to everyone.
     pub(super) fn validator(
         &self,
         from: PeerIndex,
@@ -142,7 +147,7 @@ impl Codec {
     }
 }
 
-/// The index of an operator's share on the wire. It may differ from the one in the new lock (docs/protocol/wire.md 1.1,
+/// Returns an operator's share index on the wire. It may differ from the operator's share index in the new lock (docs/protocol/wire.md 1.1,
 /// 6.8).
 pub(super) fn share_number(peer: PeerIndex) -> u32 {
     u32::from(peer.0) + 1
@@ -152,7 +157,7 @@ pub(super) fn expect(found: u32, expected: u32) -> Result<(), Reject> {
     if found == expected { Ok(()) } else { Err(Reject::Addressee { found, expected }) }
 }
 
-/// A byte string of a known length.
+/// Converts `bytes` to a fixed-size array. If the length is wrong, the error names the field `what`.
 pub(super) fn sized<const N: usize>(bytes: &[u8], what: &'static str) -> Result<[u8; N], Reject> {
     bytes.try_into().map_err(|_| Reject::Malformed(what))
 }
@@ -165,7 +170,7 @@ fn write_entries(entries: impl Iterator<Item = impl prost::Message>) -> Vec<u8> 
     out
 }
 
-/// The entries of a message. Their number and size are checked before any is decoded.
+/// Iterates over the encoded entries of a message. The entry count and each entry's size are checked before decoding.
 pub(super) fn entries(message: &[u8]) -> Result<impl Iterator<Item = Result<&[u8], Reject>>, Reject> {
     if Fields::of(message).count() > MAX_ENTRIES {
         return Err(Reject::TooManyEntries { limit: MAX_ENTRIES });

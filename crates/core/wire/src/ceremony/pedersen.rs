@@ -1,7 +1,7 @@
-//! The messages of Pedersen's algorithm (docs/protocol/wire.md 6.5).
+//! Encodes and decodes the messages of Pedersen's DKG algorithm (docs/protocol/wire.md 6.5).
 //!
-//! Each message is about one validator. No list in it is longer than the number of operators, which is checked before
-//! anything is decoded.
+//! Each message is about one validator. No list in a message may be longer than the number of operators, which is checked before anything
+//! is decoded.
 
 use dkg::{Deal, Deals, Justification, Justifications, PedersenKeys, PedersenMessage, Response, Responses};
 use prost::Message as _;
@@ -12,15 +12,16 @@ use super::{Channel, Codec, proto};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// The most bytes of a message per operator, and for the rest. Honest messages need 160 and 150.
+/// A message may have `ROOM` bytes per operator, plus `REST` bytes. Honest messages need 160 and 150.
 const ROOM: usize = 192;
 const REST: usize = 256;
 
-/// The numbers of the fields that are lists in any of the messages.
+/// The protobuf field numbers that are repeated fields in any of the Pedersen messages.
 const LISTS: [u32; 2] = [2, 3];
 
 impl Codec {
-    /// An operator's key for the ceremony. An operator without shares omits the field of its shares.
+    /// Encodes an operator's ephemeral ceremony key and the public keys of its old shares. An operator without shares omits the shares
+    /// field.
     pub(super) fn write_ceremony_keys(&self, keys: &PedersenKeys) -> Vec<u8> {
         let mut out = Vec::new();
         put_bytes(1, &self.definition_hash, &mut out);
@@ -41,7 +42,7 @@ impl Codec {
         Ok(PedersenKeys { key: sized(only(message, 2)?, "key")?, shares: shares.collect::<Result<_, _>>()? })
     }
 
-    /// Encodes a message and returns it with its channel.
+    /// Encodes a Pedersen message, and returns it with the channel to send it on.
     pub(super) fn write_step(&self, message: &PedersenMessage) -> (Channel, Vec<u8>) {
         match message {
             PedersenMessage::Deals(deals) => (Channel::Deals, write_deals(deals)),
@@ -100,7 +101,7 @@ impl Codec {
         }))
     }
 
-    /// An operator that leaves the cluster has no share and sends an empty key.
+    /// Decodes the public key of a peer's new share. A departing operator has no share and sends an empty key.
     pub(super) fn read_share_key(&self, message: &[u8]) -> Result<PedersenMessage, Reject> {
         if message.len() > REST {
             return Err(Reject::Malformed("length"));
@@ -111,7 +112,7 @@ impl Codec {
         Ok(PedersenMessage::ShareKey(key))
     }
 
-    /// Refuses messages of other ceremonies.
+    /// Rejects a message whose definition hash belongs to a different ceremony.
     fn require_ours(&self, message: &[u8]) -> Result<(), Reject> {
         if only(message, 1)? == self.definition_hash { Ok(()) } else { Err(Reject::OtherCeremony) }
     }

@@ -1,24 +1,25 @@
-//! The protobuf messages of a key ceremony (docs/protocol/wire.md 6). Only the numbers and types of the fields are on the wire.
+//! The protobuf messages of a key ceremony (docs/protocol/wire.md 6). Field names are not sent, so only field numbers and types must match
+//! Charon's.
 //!
-//! Messages with many entries (sets, broadcasts) are not here. They are read field by field.
+//! Messages with many entries (sets, broadcasts) are not defined here, because they are read field by field.
 
 use prost::Message;
 
 use crate::charon::Timestamp;
 
-/// The report of its step that a node sends to each peer ten times a second.
+/// Reports a node's current step in the ceremony. A node sends one to each peer ten times a second.
 #[derive(Clone, PartialEq, Message)]
 pub struct SyncReport {
     /// When the report was sent.
     #[prost(message, optional, tag = "1")]
     pub timestamp: Option<Timestamp>,
-    /// The signature of the definition hash by the node's key.
+    /// The sender's signature over the definition hash, made with its node key.
     #[prost(bytes = "vec", tag = "2")]
     pub hash_signature: Vec<u8>,
     /// Whether the sender is done and about to leave.
     #[prost(bool, tag = "3")]
     pub shutdown: bool,
-    /// The sender's version of the protocol.
+    /// The sender's protocol version.
     #[prost(string, tag = "4")]
     pub version: String,
     /// The sender's step in the ceremony.
@@ -29,19 +30,18 @@ pub struct SyncReport {
     pub nickname: String,
 }
 
-/// The response to each report.
+/// A peer's acknowledgement of a `SyncReport`.
 #[derive(Clone, PartialEq, Message)]
 pub struct SyncResponse {
-    /// The timestamp of the report.
+    /// The timestamp of the report that is being acknowledged.
     #[prost(message, optional, tag = "1")]
     pub sync_timestamp: Option<Timestamp>,
-    /// Empty when all is well.
+    /// An error message, or empty on success.
     #[prost(string, tag = "2")]
     pub error: String,
 }
 
-/// The validator, the sender and the recipient of an entry of a FROST message. Shares are numbered from 1; a target of 0 means
-/// everybody.
+/// The validator, sender and recipient of one entry in a FROST message. Shares are numbered from 1; a target of 0 means everyone.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct FrostParties {
     #[prost(uint32, tag = "1")]
@@ -65,7 +65,7 @@ pub(super) struct FrostOpening {
     pub(super) commitment: Vec<Vec<u8>>,
 }
 
-/// A dealer's secret share for one member of one validator.
+/// A secret share of one validator's key, sent by a dealer to one member.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct FrostShare {
     #[prost(message, optional, tag = "1")]
@@ -77,7 +77,7 @@ pub(super) struct FrostShare {
     pub(super) secret: Vec<u8>,
 }
 
-/// The keys of one validator as a member computed them.
+/// One validator's group key and the sender's public key share, as computed by the sender.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct FrostKeys {
     #[prost(message, optional, tag = "1")]
@@ -88,7 +88,7 @@ pub(super) struct FrostKeys {
     pub(super) share: Vec<u8>,
 }
 
-/// A node's signature of the lock.
+/// A node's signature over the cluster lock's hash.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct NodeSignature {
     #[prost(bytes = "vec", tag = "1")]
@@ -97,12 +97,12 @@ pub(super) struct NodeSignature {
     pub(super) peer_index: u32,
 }
 
-/// The latest epoch that an operator's old shares know of. Only Phalanx nodes send this message.
+/// Announces the last epoch in which an operator's old key shares may have signed. Only Phalanx nodes send this message.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SignedUpTo {
     #[prost(uint64, tag = "1")]
     pub(super) epoch: u64,
-    /// The session of the first validator: the keys of this ceremony.
+    /// The first validator's session id. It covers the operators' ephemeral keys, and so binds the message to this ceremony.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) session: Vec<u8>,
 }
@@ -116,15 +116,15 @@ pub(super) struct PedersenDeals {
     pub(super) deals: Vec<PedersenDeal>,
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub(super) commitment: Vec<Vec<u8>>,
-    /// Derived from the operators' keys for the ceremony and the validator's number.
+    /// The session id, derived from the operators' ephemeral ceremony keys and the validator's number.
     #[prost(bytes = "vec", tag = "4")]
     pub(super) session: Vec<u8>,
-    /// The signature by the dealer's key for the ceremony.
+    /// The dealer's signature, made with its ephemeral ceremony key.
     #[prost(bytes = "vec", tag = "5")]
     pub(super) signature: Vec<u8>,
 }
 
-/// A share, sealed for its member.
+/// One secret share, encrypted to the member that receives it.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PedersenDeal {
     #[prost(uint32, tag = "1")]
@@ -133,7 +133,7 @@ pub(super) struct PedersenDeal {
     pub(super) sealed: Vec<u8>,
 }
 
-/// A member's verdicts on the shares that the dealers sent it.
+/// A member's report of whether each share that the dealers sent it is valid.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PedersenResponses {
     #[prost(uint32, tag = "1")]
@@ -146,7 +146,7 @@ pub(super) struct PedersenResponses {
     pub(super) signature: Vec<u8>,
 }
 
-/// Whether a dealer's share is the one that it committed to.
+/// Reports whether the share from one dealer matches that dealer's commitment.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct PedersenResponse {
     #[prost(uint32, tag = "1")]
@@ -168,7 +168,7 @@ pub(super) struct PedersenJustifications {
     pub(super) signature: Vec<u8>,
 }
 
-/// A share that its dealer has published.
+/// A share that its dealer has published in response to a complaint.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PedersenJustification {
     #[prost(uint32, tag = "1")]

@@ -1,4 +1,4 @@
-//! The secret shares that a dealer sends to each member (docs/protocol/wire.md 6.4).
+//! Encodes and decodes the secret shares that a dealer sends to each member (docs/protocol/wire.md 6.4).
 
 use dkg::{Input, Share};
 use prost::Message as _;
@@ -10,7 +10,7 @@ use super::{Codec, proto};
 use crate::fields::put_bytes;
 use crate::reject::Reject;
 
-/// The most bytes of one share. The buffer must not grow, or its old memory would keep a copy of the secrets.
+/// The maximum size of one encoded share, used to preallocate the buffer. A reallocation would leave a copy of the secrets in freed memory.
 const ROOM: usize = 96;
 
 impl Codec {

@@ -1,5 +1,5 @@
-//! The signatures of the new shares (docs/protocol/wire.md 6.6): sets of partial signatures. The slot of a set says
-//! what was signed.
+//! Encodes and decodes the partial signatures that operators make with their new shares during a ceremony (docs/protocol/wire.md 6.6). A
+//! signature set's slot field identifies what was signed.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::reject::Reject;
 
 const LOCK_HASH: u64 = 101;
 const REGISTRATIONS: u64 = 102;
-/// The slot for the smallest deposit amount. Those of the other amounts follow.
+/// The slot value that marks signatures for the smallest deposit amount. Each further amount uses the next slot value.
 const DEPOSITS: u64 = 200;
 
 fn slot(object: SignedObject) -> u64 {
@@ -44,7 +44,7 @@ fn signed(duty: &proto::Duty) -> Result<SignedObject, Reject> {
     }
 }
 
-/// What the signatures of a set cover.
+/// Returns the object that an encoded signature set signs: the lock hash, the registrations or the deposits.
 pub(super) fn object(set: &[u8]) -> Result<SignedObject, Reject> {
     signed(&read_set(set)?.0)
 }

@@ -1,15 +1,15 @@
-//! `google.protobuf.Any`: a message together with the name of its type.
+//! Encodes and decodes `google.protobuf.Any`, which wraps a message together with its type URL.
 
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// The type of the values that a cluster agrees on.
+/// The type URL of the duty data that a cluster reaches consensus on.
 pub(crate) const UNSIGNED_DATA_SET: &str = "type.googleapis.com/core.corepb.v1.UnsignedDataSet";
-/// The type of the result of the priority protocol, which is a consensus value too.
+/// The type URL of the priority protocol's result, which is also a consensus value.
 pub(crate) const PRIORITY_RESULT: &str = "type.googleapis.com/core.corepb.v1.PriorityResult";
 pub(crate) const STRING_VALUE: &str = "type.googleapis.com/google.protobuf.Value";
 
-/// Wraps a message.
+/// Wraps an encoded message in an `Any` with the given type URL.
 pub(crate) fn encode(type_url: &str, message: &[u8]) -> Vec<u8> {
     let mut any = Vec::with_capacity(message.len() + type_url.len() + 16);
     put_bytes(1, type_url.as_bytes(), &mut any);
@@ -19,7 +19,7 @@ pub(crate) fn encode(type_url: &str, message: &[u8]) -> Vec<u8> {
     any
 }
 
-/// The type's name and the message inside.
+/// Decodes an `Any` into its type URL and the encoded inner message.
 pub(crate) fn decode(any: &[u8]) -> Result<(&str, &[u8]), Reject> {
     let mut type_url: &[u8] = &[];
     let mut message: &[u8] = &[];
@@ -35,7 +35,7 @@ pub(crate) fn decode(any: &[u8]) -> Result<(&str, &[u8]), Reject> {
     Ok((type_url, message))
 }
 
-/// A text as the priority protocol wraps it. Its hash includes the wrapping (docs/protocol/wire.md 4.8).
+/// Wraps a string in an `Any`, as the priority protocol does. The string's hash includes this wrapping (docs/protocol/wire.md 4.8).
 pub fn string_any(text: &str) -> Vec<u8> {
     let mut value = Vec::new();
     put_bytes(3, text.as_bytes(), &mut value);

@@ -1,17 +1,17 @@
-//! Caches verified messages and decoded values. It is bounded and drops the oldest first.
+//! A bounded cache of verified messages and decoded values, which evicts the oldest entries first.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use duty::{DutyKind, Value};
 use sha2::{Digest, Sha256};
 
-/// Digests of signed messages in the cache. A large cluster has fewer messages per slot.
+/// The maximum number of verified message digests in the cache. Even a large cluster sends fewer messages per slot.
 const MESSAGES: usize = 8192;
-/// Values in the cache.
+/// The maximum number of decoded values in the cache.
 const VALUES: usize = 64;
-/// Bytes of values in the cache.
+/// The maximum total size of the cached values, in bytes.
 const VALUE_BYTES: usize = 64 << 20;
-/// Bytes from which a value is kept only until the end of its slot.
+/// A value of at least this many bytes is cached only until the end of its slot.
 const LARGE_VALUE: usize = 64 << 10;
 
 #[derive(Default)]
@@ -22,7 +22,7 @@ pub(super) struct Cache {
     value_bytes: usize,
 }
 
-/// Identifies a signed message with its signature.
+/// Computes the cache key for a signed message. The hash covers the signature too.
 pub(super) fn digest(signed: &[u8]) -> [u8; 32] {
     Sha256::digest(signed).into()
 }
@@ -43,7 +43,7 @@ impl Cache {
         }
     }
 
-    /// The value of that encoding. Comparing bytes is far cheaper than hashing them.
+    /// Looks up the cached value that was decoded from these bytes. Comparing bytes is far cheaper than hashing them.
     pub(super) fn value(&self, kind: DutyKind, bytes: &[u8]) -> Option<Value> {
         let known = self.values.iter().rev().find(|(known, value)| *known == kind && *value.bytes == *bytes);
         known.map(|(_, value)| value.clone())

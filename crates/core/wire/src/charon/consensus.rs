@@ -1,4 +1,4 @@
-//! Consensus messages: signing, encoding, and the receive path in the order of docs/protocol/wire.md 4.3.
+//! Signs, encodes and decodes consensus messages. Received messages are checked in the order of docs/protocol/wire.md 4.3.
 
 use std::sync::Arc;
 
@@ -32,8 +32,8 @@ pub fn sign(key: &NodeKey, me: PeerIndex, duty: Duty, draft: Draft) -> Message {
     draft.signed(me, message.encode_to_vec().into())
 }
 
-/// Whether a peer that knows only Charon's encoding would accept the message: it has all values that it names, and none of them is a
-/// block whose payload a node holds.
+/// Whether a peer that supports only Charon's encoding would accept the message. It must include every value that it refers to, and no
+/// value may be a blinded block whose payload is held by one of the nodes.
 pub fn can_encode(ConsensusMessage { message, values, .. }: &ConsensusMessage) -> bool {
     missing_value(message, values).is_none() && !values.iter().any(is_held_block)
 }
@@ -42,14 +42,14 @@ fn is_held_block(value: &Value) -> bool {
     matches!(&value.content, Content::Proposer { proposal, .. } if proposal.is_payload_held())
 }
 
-/// Encodes a signed message with its justification and all values that they name.
+/// Encodes a signed consensus message with its justification and all the values that they refer to.
 pub fn encode(message: &ConsensusMessage) -> Vec<u8> {
     let ConsensusMessage { duty, message, values } = message;
     let justification = message.justification.iter().map(|entry| &entry.wire[..]);
     envelope(&message.wire, justification, type_of(duty.kind), values.iter().map(|value| &value.bytes[..]))
 }
 
-/// The type of the values on which a cluster agrees for a duty of that kind.
+/// Returns the protobuf type URL of the consensus values for this kind of duty.
 const fn type_of(kind: DutyKind) -> &'static str {
     match kind {
         DutyKind::InfoSync => PRIORITY_RESULT,
@@ -57,7 +57,7 @@ const fn type_of(kind: DutyKind) -> &'static str {
     }
 }
 
-/// The envelope of a signed message, the signed messages that justify it, and encoded values.
+/// Encodes the envelope that carries a signed message, the signed messages that justify it, and the encoded values.
 pub(crate) fn envelope<'a>(
     message: &[u8],
     justification: impl Iterator<Item = &'a [u8]>,
@@ -76,12 +76,12 @@ pub(crate) fn envelope<'a>(
     out
 }
 
-/// The deterministic encoding of a duty.
+/// Returns the deterministic protobuf encoding of a duty.
 pub fn duty_encoding(slot: u64, kind: i32) -> Vec<u8> {
     proto::Duty { slot, r#type: kind }.encode_to_vec()
 }
 
-/// Encodes a hash. A missing one is 32 zeros.
+/// Encodes an optional hash. `None` becomes 32 zero bytes.
 fn hash_field(hash: Option<Hash>) -> Vec<u8> {
     hash.map_or([0; 32], |hash| hash.0).to_vec()
 }
@@ -89,11 +89,10 @@ fn hash_field(hash: Option<Hash>) -> Vec<u8> {
 impl Codec {
     /// Decodes and verifies a received message, its justification and its values.
     ///
-    /// The engine checks whether the duty is one of ours and still open. Any peer may deliver the message; only the
-    /// signer matters.
+    /// The engine checks whether the duty is one of ours and still open. Any peer may deliver the message; only the signer matters.
     ///
     /// # Errors
-    /// The first thing that is wrong with it; the message is to be dropped.
+    /// The first problem found. The caller should drop the message.
     pub fn consensus_message(&self, bytes: &[u8]) -> Result<ConsensusMessage, Reject> {
         limits::size(bytes.len())?;
         let envelope = Envelope::read(bytes, self.peers.len())?;
@@ -106,7 +105,7 @@ impl Codec {
         Ok(ConsensusMessage { duty, message, values })
     }
 
-    /// A signed message with its justification, if all signatures are good and all messages are for one duty.
+    /// Decodes a signed message and its justification. Fails unless all signatures are valid and all messages are for the same duty.
     pub(crate) fn justified(
         &self,
         signed: &[u8],
@@ -123,7 +122,7 @@ impl Codec {
         Ok((duty, message))
     }
 
-    /// A signed message whose signature is good.
+    /// Decodes a signed consensus message and verifies its signature.
     fn verify_message(&self, signed: &[u8]) -> Result<(Duty, Message), Reject> {
         limits::signed(signed.len())?;
         let mut decoded = proto::QbftMessage::decode(signed)?;
@@ -190,18 +189,18 @@ fn kind(number: i64) -> Option<Kind> {
     kinds.into_iter().find(|kind| *kind as i64 == number)
 }
 
-/// The kind of that number, if the cluster agrees on values for it.
+/// Converts a duty type number to a `DutyKind`. Fails if the number is unknown, or if that kind of duty does not use consensus.
 pub(crate) fn duty_kind(number: i32) -> Result<DutyKind, Reject> {
     let kind = DutyKind::from_number(i64::from(number)).ok_or(Reject::DutyType(number))?;
     if kind.has_consensus() { Ok(kind) } else { Err(Reject::UnsupportedDuty(kind)) }
 }
 
-/// A hash of zeros, or of another length than 32, counts as missing.
+/// Decodes a hash field. Returns `None` if the field is all zeros or is not 32 bytes long.
 fn hash_of_field(bytes: &[u8]) -> Option<Hash> {
     bytes.try_into().ok().map(Hash).filter(|hash| hash.0 != [0; 32])
 }
 
-/// The hashes that a message and its justification name.
+/// Returns the value hashes that a message and its justification refer to.
 fn named(message: &Message) -> impl Iterator<Item = Hash> {
     let messages = std::iter::once(message).chain(&message.justification);
     messages.flat_map(|message| [message.value, message.prepared_value]).flatten()
@@ -211,7 +210,7 @@ fn missing_value(message: &Message, values: &[Value]) -> Option<Hash> {
     named(message).find(|hash| !values.iter().any(|value| value.hash == *hash))
 }
 
-/// The values that a message and its justification name; others are dropped.
+/// Keeps only the values that a message and its justification refer to. Fails if one of those values was not sent.
 fn named_values(message: &Message, mut sent: Vec<Value>) -> Result<Vec<Value>, Reject> {
     if let Some(missing) = missing_value(message, &sent) {
         return Err(Reject::MissingValue(missing));
@@ -222,7 +221,7 @@ fn named_values(message: &Message, mut sent: Vec<Value>) -> Result<Vec<Value>, R
     Ok(sent)
 }
 
-/// The parts of a message, not yet decoded.
+/// The parts of a received consensus message, not yet decoded.
 struct Envelope<'a> {
     message: &'a [u8],
     justification: Vec<&'a [u8]>,
@@ -230,7 +229,7 @@ struct Envelope<'a> {
 }
 
 impl<'a> Envelope<'a> {
-    /// Finds the parts. It counts them first, so that a hostile message cannot cause large allocations.
+    /// Splits an envelope into its parts. It counts them first, so that a hostile message cannot cause large allocations.
     fn read(bytes: &'a [u8], peers: usize) -> Result<Envelope<'a>, Reject> {
         let mut justifications = 0;
         let mut values = 0;

@@ -1,17 +1,17 @@
-//! The JSON forms that peers may send instead of SSZ.
+//! Helpers to detect, read and write the JSON that peers may send instead of SSZ.
 
 use eth::DecodeError;
 use serde::{Deserialize, Serialize};
 
 use crate::reject::Reject;
 
-/// The text, if the bytes look like a JSON object. SSZ that begins with an offset or a fork number never does. For
-/// other SSZ use [`ssz_or_json`].
+/// Returns the trimmed bytes if they look like a JSON object. SSZ that starts with an offset or a fork number never does. For other SSZ,
+/// use [`ssz_or_json`].
 pub(super) fn text(bytes: &[u8]) -> Option<&[u8]> {
     beginning_with(b"{", bytes)
 }
 
-/// The text, if the bytes look like a JSON array.
+/// Returns the trimmed bytes if they look like a JSON array.
 pub(super) fn array(bytes: &[u8]) -> Option<&[u8]> {
     beginning_with(b"[", bytes)
 }
@@ -26,8 +26,8 @@ fn beginning_with<'a>(bracket: &[u8], bytes: &'a [u8]) -> Option<&'a [u8]> {
     if trimmed.starts_with(bracket) { Some(trimmed) } else { None }
 }
 
-/// Decodes the bytes as SSZ, or else as JSON. For types whose SSZ may begin with any byte, but has a size that no JSON
-/// of the type has.
+/// Returns the SSZ decoding result, or falls back to JSON if SSZ decoding failed. Use it for types whose SSZ may start with any byte, but
+/// whose SSZ size differs from that of any valid JSON form.
 pub(super) fn ssz_or_json<'a, T>(
     ssz: Result<T, DecodeError>,
     bytes: &'a [u8],
@@ -39,12 +39,12 @@ pub(super) fn ssz_or_json<'a, T>(
     }
 }
 
-/// Reads an object or array; unknown fields are ignored.
+/// Deserializes a JSON object or array, ignoring unknown fields.
 pub(super) fn read<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Result<T, Reject> {
     serde_json::from_slice(text).map_err(|error| DecodeError::from(error).into())
 }
 
-/// Writes numbers and texts, which always make JSON.
+/// Serializes a value as JSON. The values contain only numbers and strings, so this cannot fail.
 pub(super) fn write(value: &(impl Serialize + ?Sized)) -> Vec<u8> {
     serde_json::to_vec(value).expect("numbers and texts always make JSON")
 }

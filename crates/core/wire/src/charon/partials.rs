@@ -1,4 +1,5 @@
-//! Sets of partial signatures (docs/protocol/wire.md 5). The entries are encoded in `duties/`.
+//! Encodes and decodes sets of partial signatures in Charon's format (docs/protocol/wire.md 5). The per-duty entry encodings are in
+//! `duties/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,16 +16,16 @@ use super::{Codec, proto};
 use crate::fields::{Field, Fields, map_entry, put_bytes, put_map_entry};
 use crate::reject::Reject;
 
-/// The result of decoding a received set.
+/// A decoded set of partial signatures from a peer, split into valid and rejected entries.
 #[derive(Debug)]
 pub struct DecodedPartials {
     /// The valid entries. Their signatures are not verified.
     pub set: PartialSet,
-    /// The shortened keys of the invalid entries, with the reason.
+    /// The validator key of each rejected entry, truncated for display, with the reason.
     pub refused: Vec<(String, Reject)>,
 }
 
-/// The most invalid entries of a set that are reported. More would only repeat the same fault.
+/// The maximum number of invalid entries that are reported per set. More would only repeat the same error.
 const MAX_REFUSED: usize = 16;
 
 impl DecodedPartials {
@@ -38,7 +39,8 @@ impl DecodedPartials {
         }
     }
 
-    /// Halves the memory in which the set waits for the engine: a map that is built at once has full nodes.
+    /// Rebuilds the map to halve its memory use while the set is queued for the engine. A `BTreeMap` that is built in one pass has full
+    /// nodes.
     pub(crate) fn compacted(mut self) -> DecodedPartials {
         self.set.partials = self.set.partials.into_iter().collect();
         self
@@ -61,7 +63,8 @@ impl Codec {
         write_set(&proto::Duty { slot: set.duty.slot.0, r#type: i32::from(set.duty.kind.number()) }, &entries)
     }
 
-    /// Decodes a set that the peer `from` has sent in Charon's encoding, which has no bare block roots.
+    /// Decodes a set of partial signatures that the peer `from` sent in Charon's encoding. Entries that sign a bare block root are
+    /// rejected, because that encoding does not allow them.
     ///
     /// # Errors
     /// As for [`Codec::partial_set`].
@@ -76,11 +79,11 @@ impl Codec {
         Ok(decoded)
     }
 
-    /// Decodes a set of the peer `from`, as [`Codec::encode_partials`] writes it. Each entry is checked on its own, so an invalid one does
-    /// not affect the others.
+    /// Decodes a set of partial signatures from the peer `from`, as written by [`Codec::encode_partials`]. Each entry is checked on its
+    /// own, so an invalid one does not affect the others.
     ///
     /// # Errors
-    /// When the set cannot be read, is empty, or is for an unknown duty.
+    /// The set is malformed, is empty, or is for an unknown duty.
     pub fn partial_set(&self, bytes: &[u8], from: PeerIndex) -> Result<DecodedPartials, Reject> {
         let (duty, entries) = read_set(bytes)?;
         let duty = Duty::new(Slot(duty.slot), signed_kind(duty.r#type)?);
@@ -172,14 +175,15 @@ impl Codec {
     }
 }
 
-/// The kind of that number, if nodes exchange partial signatures for it outside of key ceremonies. Builder registrations
-/// are signed when the cluster is created and not exchanged any more (docs/protocol/wire.md 3.4).
+/// Converts a duty type number to a `DutyKind`, if nodes exchange partial signatures for that kind outside key ceremonies. Builder
+/// registrations are excluded, because they are signed when the cluster is created (docs/protocol/wire.md 3.4).
 pub(crate) fn signed_kind(number: i32) -> Result<DutyKind, Reject> {
     let kind = DutyKind::from_number(i64::from(number)).ok_or(Reject::DutyType(number))?;
     if kind.is_signed() { Ok(kind) } else { Err(Reject::UnsupportedDuty(kind)) }
 }
 
-/// A set with its entries, each of them written by [`put_map_entry`] as field 1.
+/// Encodes a partial signature set from its duty and its already encoded entries. Each entry must have been written by [`put_map_entry`] as
+/// field 1.
 pub(crate) fn write_set(duty: &proto::Duty, entries: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(entries.len() + 32);
     put_bytes(1, &duty.encode_to_vec(), &mut out);
@@ -187,7 +191,8 @@ pub(crate) fn write_set(duty: &proto::Duty, entries: &[u8]) -> Vec<u8> {
     out
 }
 
-/// The duty and the entries, each with key and value. Refuses more entries than a cluster can have.
+/// Splits an encoded partial signature set into its duty and its key-value entries. Rejects more entries than a cluster can have
+/// validators.
 #[allow(clippy::type_complexity)]
 pub(crate) fn read_set(
     bytes: &[u8],

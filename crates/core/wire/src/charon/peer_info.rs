@@ -1,4 +1,5 @@
-//! Peer information (docs/protocol/wire.md 2.5).
+//! Encodes and decodes the peer info message, in which nodes report their version, cluster lock and status to each other
+//! (docs/protocol/wire.md 2.5).
 
 use std::cmp::Ordering;
 
@@ -10,59 +11,61 @@ use crate::reject::Reject;
 /// Information that a peer sends about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerInfo {
-    /// The version of the protocol suite, `v1.10.0` and the like.
+    /// The peer's protocol suite version, such as `v1.10.0`.
     pub version: String,
-    /// Hash of the lock it runs with.
+    /// The hash of the cluster lock that the peer is running with.
     pub lock_hash: Vec<u8>,
-    /// The peer's clock when it sent the message, unix nanoseconds.
+    /// The peer's clock when it sent the message, in Unix nanoseconds.
     pub sent_at_ns: i64,
-    /// The commit it was built from: 7 hex digits, or `unknown`.
+    /// The commit that the peer was built from: 7 hex digits, or `unknown`.
     pub git_hash: String,
-    /// When it started, unix nanoseconds.
+    /// When the peer started, in Unix nanoseconds.
     pub started_at_ns: i64,
-    /// Whether it wants blocks from builders.
+    /// Whether the peer uses blocks from builders.
     pub builder_api: bool,
-    /// Whether it has `builder_api` from its peers, and not from its operator. Release 0.6.0 never says so.
+    /// Whether the peer adopted `builder_api` from the other nodes, because its operator has not set it. Always false from release 0.6.0.
     pub follows_on_builders: bool,
-    /// Its operator's name for it.
+    /// The name that the operator has given the peer.
     pub nickname: String,
-    /// The program; empty means Charon.
+    /// The name of the peer's client software. Empty means Charon.
     pub client: String,
-    /// Whether it can do its duties for all validators of its lock; `None` if its program does not report that.
+    /// Whether the peer can perform its duties for all validators in its lock. `None` if its software does not report this.
     pub is_able: Option<bool>,
-    /// Its release of Phalanx, such as `0.2.0`; empty from Charon and from releases that do not report it.
+    /// The peer's Phalanx release, such as `0.2.0`. Empty for Charon, and for releases that do not report it.
     pub release: String,
-    /// Whether it has a backup with all its key shares of its lock; `None` if its program does not report that.
+    /// Whether the peer has a backup of all its key shares for its current lock. `None` if its software does not report this.
     pub has_backup: Option<bool>,
-    /// Whether the node's ledger has promised a last epoch for its key shares. Release 0.4.0 never says so.
+    /// Whether the peer's ledger has stored a last epoch, after which its key shares will not sign. Release 0.4.0 never sets this.
     pub has_promised: bool,
-    /// The hash of the lock to which it waits to switch. It is empty without one, and `None` if its program does not report that.
+    /// The hash of the lock that the peer is waiting to switch to. Empty if there is no such lock, and `None` if its software does not
+    /// report this.
     pub next_lock_hash: Option<Vec<u8>>,
-    /// The epoch of the last fork in the schedule that it follows; `None` if its program does not report that.
+    /// The epoch of the last fork in the peer's fork schedule. `None` if its software does not report this.
     pub last_fork_epoch: Option<u64>,
-    /// For each peer that it reaches only through one other node of the cluster, the position of that node.
+    /// The indices of the nodes that the sender depends on as relays: one entry for each peer that it can reach only through a single other
+    /// node.
     pub sole_relays: Vec<u8>,
-    /// Which of its parties are not known to be ready for Gloas, as bits (docs/protocol/wire.md 2.5). Release 0.5.0 sets none.
+    /// A bitmask of the peer's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5). Release 0.5.0 sets no bits.
     pub gloas_gaps: u32,
-    /// The latest slot for which its operator has dismissed a missing signature. Release 0.6.0 never tells one.
+    /// The latest slot for which the peer's operator has dismissed a missing signature. Release 0.6.0 never reports one.
     pub repaired_slot: Option<u64>,
-    /// Whether it can sign the next duty. `None` from Charon and from releases up to 0.7.0.
+    /// Whether the peer can sign the next duty. `None` for Charon, and for releases up to 0.7.0.
     pub ability: Option<Ability>,
 }
 
-/// Whether a node can sign the next duty, by its own judgement. The numbers are those on the wire.
+/// A node's own assessment of whether it can sign the next duty. The discriminants are the wire values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ability {
-    /// It can.
+    /// The node can sign.
     Signs = 1,
-    /// Not yet, but the wait ends without its operator.
+    /// The node cannot sign yet, but will do so without any action by its operator.
     Waits = 2,
-    /// Not until something is fixed.
+    /// The node cannot sign until something is fixed.
     Unable = 3,
 }
 
 impl Ability {
-    /// `None` for a number of a later release.
+    /// Converts a wire value to an `Ability`. Returns `None` for an unknown value, such as one from a later release.
     fn from_number(number: u32) -> Option<Ability> {
         [Ability::Signs, Ability::Waits, Ability::Unable]
             .into_iter()
@@ -70,12 +73,12 @@ impl Ability {
     }
 }
 
-/// The most characters of a text. Peers choose these texts, and they become metric labels.
+/// The maximum length of a string in a peer's info, in characters. Peers choose these strings, and they become metric labels.
 const TEXT: usize = 64;
 const NS: i64 = 1_000_000_000;
 
 impl PeerInfo {
-    /// Encodes the information, as a request or as a response.
+    /// Encodes the peer info. Requests and responses use the same encoding.
     pub fn encode(&self) -> Vec<u8> {
         let info = proto::PeerInformation {
             version: self.version.clone(),
@@ -102,7 +105,7 @@ impl PeerInfo {
         info.encode_to_vec()
     }
 
-    /// Decodes a peer's information, and shortens its texts.
+    /// Decodes a peer's info, and truncates overlong strings.
     ///
     /// # Errors
     /// The message is malformed, which is the peer's fault.
@@ -143,8 +146,8 @@ impl PeerInfo {
         foreign || SuiteVersion::read(&self.version).is_some_and(|version| version.numbers >= (1, 0))
     }
 
-    /// Whether the peer can read consensus values with several contributions of one validator. A peer that cannot drops
-    /// the whole value (docs/protocol/wire.md 4.7).
+    /// Whether the peer can decode consensus values that have several sync committee contributions for one validator. A peer that cannot
+    /// drops the whole value (docs/protocol/wire.md 4.7).
     pub fn reads_plural_contributions(&self) -> bool {
         match self.client.as_str() {
             "phalanx" => true,
@@ -155,8 +158,8 @@ impl PeerInfo {
         }
     }
 
-    /// The second release candidate of v1.11 was the first to read several contributions of one validator, and the first to name
-    /// its client. A peer that calls itself v1.11-dev may be older.
+    /// Whether the peer runs Charon v1.11-rc2 or later. That release was the first to decode several contributions per validator, and the
+    /// first to report its client name. A peer that reports v1.11-dev may be older.
     fn is_since_v1_11_rc2(&self, version: &SuiteVersion<'_>) -> bool {
         let label = match version.numbers.cmp(&(1, 11)) {
             Ordering::Less => return false,
@@ -172,9 +175,9 @@ impl PeerInfo {
     }
 }
 
-/// `v<major>.<minor>[.<patch>][-label]`.
+/// A parsed Charon protocol suite version, of the form `v<major>.<minor>[.<patch>][-label]`.
 pub(crate) struct SuiteVersion<'a> {
-    /// Major and minor.
+    /// The major and minor version numbers.
     pub(crate) numbers: (u32, u32),
     label: Option<&'a str>,
 }
@@ -192,12 +195,12 @@ impl SuiteVersion<'_> {
     }
 }
 
-/// A peer's text, of bounded length.
+/// Truncates a string from a peer to `TEXT` characters.
 pub(crate) fn shortened(text: &str) -> String {
     text.chars().take(TEXT).collect()
 }
 
-/// The protobuf form of a time in Unix nanoseconds.
+/// Converts Unix nanoseconds to a protobuf timestamp.
 pub fn timestamp(unix_ns: i64) -> proto::Timestamp {
     let nanos = i32::try_from(unix_ns.rem_euclid(NS)).expect("less than a second");
     proto::Timestamp { seconds: unix_ns.div_euclid(NS), nanos }

@@ -1,4 +1,5 @@
-//! Charon's priority protocol: the priorities of each peer, and the result that a cluster agrees on (docs/protocol/wire.md 4.8).
+//! Encodes and decodes the messages of Charon's priority protocol: each peer's ranked preferences, and the combined result that the cluster
+//! agrees on (docs/protocol/wire.md 4.8).
 
 use std::sync::Arc;
 
@@ -16,10 +17,10 @@ use super::{Codec, proto};
 use crate::fields::{Field, Fields};
 use crate::reject::Reject;
 
-/// The most bytes of one peer's priorities. Charon's have about one kilobyte.
+/// The maximum size of one peer's priority message, in bytes. Charon's messages are about one kilobyte.
 pub const MAX_PRIORITY_BYTES: usize = 64 << 10;
 
-/// Signs the priorities of a node.
+/// Signs a node's priorities with its node key.
 pub fn sign_priorities(key: &NodeKey, preferences: PeerPriorities) -> SignedPriorities {
     let unsigned = SignedPriorities { preferences, signature: Vec::new() };
     let signature = key.sign(&hash_bytes(&encode(&unsigned).encode_to_vec())).to_vec();
@@ -31,14 +32,14 @@ pub fn encode_priorities(signed: &SignedPriorities) -> Vec<u8> {
     encode(signed).encode_to_vec()
 }
 
-/// The libp2p identity of a node key in base58, by which priorities name their sender (docs/protocol/wire.md 2.1).
+/// Returns the base58 libp2p peer id for a node key. Priority messages use it to identify their sender (docs/protocol/wire.md 2.1).
 pub fn peer_id(key: &NodePublicKey) -> String {
     // An identity multihash of 37 bytes, which are a protobuf with the key type 2 (secp256k1) and the 33 bytes of the key.
     const PREFIX: [u8; 6] = [0x00, 37, 0x08, 2, 0x12, 33];
     bs58::encode([&PREFIX[..], &key.to_bytes()].concat()).into_string()
 }
 
-/// The hash that orders topics.
+/// Returns the hash by which priority topics are sorted.
 fn topic_hash(topic: &str) -> [u8; 32] {
     hash_bytes(&string_any(topic))
 }
@@ -57,7 +58,7 @@ fn encode(signed: &SignedPriorities) -> proto::PeerPriorities {
     }
 }
 
-/// The result of the priority protocol, as a consensus value.
+/// Encodes and hashes the priority protocol's result as a consensus value.
 pub(super) fn value(common: Arc<CommonPriorities>) -> Value {
     let bytes = encode_common(&common);
     Value { hash: Hash(hash_bytes(&bytes)), content: duty::Content::Priorities(common), bytes: bytes.into() }
@@ -80,8 +81,8 @@ fn encode_common(common: &CommonPriorities) -> Vec<u8> {
 }
 
 impl Codec {
-    /// Scores the priorities of these peers, and returns those that at least `minimum` of them name as a consensus value. None if
-    /// the priorities cannot be scored.
+    /// Scores the peers' priorities, and returns a consensus value with the priorities that at least `minimum` peers listed. Returns `None`
+    /// if the priorities cannot be scored.
     pub fn common(&self, reported: Vec<SignedPriorities>, minimum: usize) -> Option<Value> {
         let preferences: Vec<PeerPriorities> =
             reported.iter().map(|signed| signed.preferences.clone()).collect();
@@ -89,10 +90,10 @@ impl Codec {
         Some(value(Arc::new(CommonPriorities { reports: reported, topics })))
     }
 
-    /// Decodes the priorities that this peer sent, and verifies its signature.
+    /// Decodes the priorities that the peer `from` sent, and verifies its signature.
     ///
     /// # Errors
-    /// The message is malformed, names another node, or has a wrong signature.
+    /// The message is malformed, claims a different sender, or has an invalid signature.
     pub fn priorities(&self, bytes: &[u8], from: PeerIndex) -> Result<SignedPriorities, Reject> {
         let signed = read(bytes)?;
         if self.signer(&signed.preferences)? != from {
@@ -128,7 +129,7 @@ impl Codec {
         Ok(Value { hash: Hash(hash_bytes(received)), content, bytes: received.into() })
     }
 
-    /// The peer that the priorities name as their sender.
+    /// Returns the index of the peer that the priority message claims as its sender.
     fn signer(&self, preferences: &PeerPriorities) -> Result<PeerIndex, Reject> {
         let claims = |key: &NodePublicKey| peer_id(key) == preferences.peer_id;
         let index = self.peers.iter().position(claims).and_then(|index| u8::try_from(index).ok());
@@ -194,7 +195,7 @@ fn scored(topic: &proto::CommonTopic) -> Result<Scored, Reject> {
     })
 }
 
-/// A text as [`string_any`] encodes it.
+/// Wraps a string in a protobuf `Any`, in the same way as [`string_any`].
 fn wrap(text: &str) -> proto::Wrapped {
     let wrapped = string_any(text);
     let (type_url, value) = any::decode(&wrapped).expect("what is encoded here can be decoded");

@@ -1,15 +1,15 @@
-//! The protobuf messages of a running cluster (docs/protocol/wire.md 2.5, 4.1, 4.8 and 5.1). Only the numbers and types of the
-//! fields are on the wire.
+//! The protobuf messages of a running cluster (docs/protocol/wire.md 2.5, 4.1, 4.8 and 5.1). Field names are not sent, so only field
+//! numbers and types must match Charon's.
 //!
-//! Containers of many entries (the envelope of a consensus message, sets) are not here. They are read field by field, so that
-//! nothing is allocated before it is counted.
+//! Containers with many entries (consensus envelopes, sets) are not defined here. They are read field by field, so that entries are counted
+//! before anything is allocated.
 
 use prost::Message;
 
-/// A moment; the same fields as google.protobuf.Timestamp.
+/// A point in time, with the same fields as `google.protobuf.Timestamp`.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Timestamp {
-    /// Seconds since 1970.
+    /// Seconds since the Unix epoch.
     #[prost(int64, tag = "1")]
     pub seconds: i64,
     /// Nanoseconds within the second.
@@ -17,7 +17,7 @@ pub struct Timestamp {
     pub nanos: i32,
 }
 
-/// The request and the response have the same form.
+/// The protobuf form of `PeerInfo`. The request and the response both use this message.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerInformation {
     #[prost(string, tag = "1")]
@@ -36,37 +36,40 @@ pub(crate) struct PeerInformation {
     pub(crate) nickname: String,
     #[prost(string, tag = "8")]
     pub(crate) client: String,
-    /// Whether the node can do its duties. Only Phalanx sends this field. Its number leaves room for fields that Charon may add.
+    /// Whether the node can perform its duties. Only Phalanx sends this field. The high field number leaves room for fields that Charon may
+    /// add.
     #[prost(bool, optional, tag = "1000")]
     pub(crate) is_able: Option<bool>,
-    /// The release of Phalanx. `version` cannot carry it, since Charon reads the protocol suite there.
+    /// The sender's Phalanx release. It cannot go in `version`, which Charon reads as the protocol suite version.
     #[prost(string, tag = "1001")]
     pub(crate) release: String,
-    /// Whether the node has a backup with all its key shares of its lock.
+    /// Whether the node has a backup of all its key shares for its current lock.
     #[prost(bool, optional, tag = "1002")]
     pub(crate) has_backup: Option<bool>,
-    /// The hash of the lock to which the node waits to switch; empty if there is none.
+    /// The hash of the lock that the node is waiting to switch to. Empty if there is none.
     #[prost(bytes = "vec", optional, tag = "1003")]
     pub(crate) next_lock_hash: Option<Vec<u8>>,
     /// The epoch of the last fork in the schedule that the node follows.
     #[prost(uint64, optional, tag = "1004")]
     pub(crate) last_fork_epoch: Option<u64>,
-    /// For each peer that the node reaches only through one other node, the position of that node.
+    /// The indices of the nodes that the sender depends on as relays: one entry for each peer that it can reach only through a single other
+    /// node.
     #[prost(bytes = "vec", tag = "1005")]
     pub(crate) sole_relays: Vec<u8>,
-    /// Whether the node's ledger has promised a last epoch for its key shares.
+    /// Whether the node's ledger has stored a last epoch, after which its key shares will not sign.
     #[prost(bool, tag = "1006")]
     pub(crate) has_promised: bool,
-    /// Which of the node's parties are not known to be ready for Gloas, as bits.
+    /// A bitmask of the node's components that are not known to be ready for Gloas.
     #[prost(uint32, tag = "1007")]
     pub(crate) gloas_gaps: u32,
-    /// Whether the node takes builders' blocks, if its operator has made no choice. Field 6 is then false.
+    /// Whether the node uses builders' blocks. Set only if its operator has not configured `builder-api`, in which case
+    /// `builder_api_enabled` (field 6) is false.
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,
     /// The latest slot for which the operator has dismissed a missing signature.
     #[prost(uint64, optional, tag = "1009")]
     pub(crate) repaired_slot: Option<u64>,
-    /// Whether the node can sign the next duty: 1 if it can, 2 while it waits, and 3 if it cannot.
+    /// Whether the node can sign the next duty: 1 if it can, 2 if it is waiting, and 3 if it cannot.
     #[prost(uint32, optional, tag = "1010")]
     pub(crate) ability: Option<u32>,
 }
@@ -104,18 +107,18 @@ pub(crate) struct QbftMessage {
 /// One validator's partial signature.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PartialSignature {
-    /// What was signed, together with the signature; its form depends on the duty.
+    /// The signed object together with the signature. The encoding depends on the duty.
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) data: Vec<u8>,
     /// A copy of the signature; receivers ignore it.
     #[prost(bytes = "vec", tag = "2")]
     pub(crate) signature: Vec<u8>,
-    /// The share that signed, from 1.
+    /// The 1-based index of the key share that signed.
     #[prost(int32, tag = "3")]
     pub(crate) share_index: i32,
 }
 
-/// The same fields as google.protobuf.Any.
+/// A message wrapped with its type URL. It has the same fields as `google.protobuf.Any`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Wrapped {
     #[prost(string, tag = "1")]
@@ -124,17 +127,17 @@ pub(crate) struct Wrapped {
     pub(crate) value: Vec<u8>,
 }
 
-/// The request and the response have the same form.
+/// One peer's signed preferences in Charon's priority protocol. The request and the response both use this message.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerPriorities {
     #[prost(message, optional, tag = "1")]
     pub(crate) duty: Option<Duty>,
     #[prost(message, repeated, tag = "2")]
     pub(crate) topics: Vec<PeerTopic>,
-    /// The libp2p identity in base58.
+    /// The sender's libp2p peer id, in base58.
     #[prost(string, tag = "3")]
     pub(crate) peer_id: String,
-    /// The signature of all other fields by the node's key.
+    /// The node key's signature over all the other fields.
     #[prost(bytes = "vec", tag = "4")]
     pub(crate) signature: Vec<u8>,
 }
@@ -144,12 +147,12 @@ pub(crate) struct PeerPriorities {
 pub(crate) struct PeerTopic {
     #[prost(message, optional, tag = "1")]
     pub(crate) topic: Option<Wrapped>,
-    /// Most preferred first.
+    /// The peer's priorities for this topic, most preferred first.
     #[prost(message, repeated, tag = "2")]
     pub(crate) priorities: Vec<Wrapped>,
 }
 
-/// The value that a cluster agrees on.
+/// The priority protocol's result, which the cluster reaches consensus on: the peers' signed messages, and the scored priorities.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CommonResult {
     #[prost(message, repeated, tag = "1")]
@@ -158,12 +161,12 @@ pub(crate) struct CommonResult {
     pub(crate) topics: Vec<CommonTopic>,
 }
 
-/// The priorities for one topic that enough peers name.
+/// The priorities for one topic that enough peers have listed.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CommonTopic {
     #[prost(message, optional, tag = "1")]
     pub(crate) topic: Option<Wrapped>,
-    /// Highest score first.
+    /// The scored priorities, highest score first.
     #[prost(message, repeated, tag = "2")]
     pub(crate) priorities: Vec<ScoredPriority>,
 }

@@ -1,4 +1,5 @@
-//! Consensus values: sets of unsigned duty data by validator (docs/protocol/wire.md 4.7). The entries are encoded in `duties/`.
+//! Encodes, decodes and hashes consensus values, which are sets of unsigned duty data keyed by validator (docs/protocol/wire.md 4.7). The
+//! per-duty entry encodings are in `duties/`.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +14,14 @@ use super::{Codec, json, priorities};
 use crate::fields::{Field, Fields, map_entry, put_map_entry};
 use crate::reject::Reject;
 
-/// The most entries of a set. No cluster has as many validators.
+/// The maximum number of entries in a set. No cluster has this many validators.
 pub(crate) const MAX_ENTRIES: usize = 16_384;
 
-/// The most bytes of JSON for each byte of SSZ, and an allowance for field names.
+/// A JSON value may be at most this many times as large as its SSZ encoding, plus `ROOM` bytes for field names.
 const MOST_JSON: usize = 8;
 const ROOM: usize = 4096;
 
-/// Makes a value from its content: encodes and hashes it. `spec` gives the forks of aggregates.
+/// Creates a consensus value by encoding and hashing `content`. `spec` determines the fork of each aggregate.
 pub fn value(spec: &Spec, content: Content) -> Value {
     let set: BTreeMap<String, Vec<u8>> = match &content {
         Content::Priorities(common) => return priorities::value(common.clone()),
@@ -40,7 +41,7 @@ pub fn value(spec: &Spec, content: Content) -> Value {
     Value { hash: Hash(hash(&bytes)), content, bytes: bytes.into() }
 }
 
-/// The deterministic encoding of a set whose entries come in ascending order of their keys.
+/// Returns the deterministic protobuf encoding of a set. The entries must be sorted by key.
 pub fn encode_set<'a>(entries: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -> Vec<u8> {
     let mut out = Vec::new();
     for (key, value) in entries {
@@ -49,18 +50,17 @@ pub fn encode_set<'a>(entries: impl IntoIterator<Item = (&'a [u8], &'a [u8])>) -
     out
 }
 
-/// The hash of a deterministic encoding: the hash tree root of its chunks, without the length (docs/protocol/wire.md
-/// 4.2).
+/// Hashes a deterministic encoding. The hash is the hash tree root of its chunks, without the length mixed in (docs/protocol/wire.md 4.2).
 pub fn hash(encoding: &[u8]) -> [u8; 32] {
     hash_bytes(encoding)
 }
 
 impl Codec {
-    /// Decodes a received value. Its hash is that of the deterministic encoding, whatever the order of the received
-    /// entries.
+    /// Decodes a received consensus value. The hash is computed over the deterministic encoding, so the order of the received entries does
+    /// not matter.
     ///
     /// # Errors
-    /// The value is malformed or padded, or duties of this kind have no values.
+    /// The value is malformed or padded, or this kind of duty has no consensus values.
     pub fn value(&self, kind: DutyKind, received: &[u8]) -> Result<Value, Reject> {
         if let Some(known) = self.cache().value(kind, received) {
             return Ok(known);
@@ -140,7 +140,8 @@ fn decode_entries<T>(
     set.iter().map(|(key, bytes)| Ok((group_key(key)?, decode(bytes)?))).collect()
 }
 
-/// The entries of a set, by key. Other fields show that the message has another type or a newer version.
+/// Reads a set's entries into a map by key. Any other field is rejected, because it means that the message has a different type or a newer
+/// version.
 fn read_set(set: &[u8]) -> Result<BTreeMap<&[u8], &[u8]>, Reject> {
     let mut entries = BTreeMap::new();
     for field in Fields::of(set) {
@@ -158,7 +159,7 @@ fn read_set(set: &[u8]) -> Result<BTreeMap<&[u8], &[u8]>, Reject> {
     if entries.is_empty() { Err(Reject::EmptySet) } else { Ok(entries) }
 }
 
-/// Reads a validator's key as it stands in sets: `0x` and 96 lower-case hex digits.
+/// Parses a validator key in the format that sets use: `0x` and 96 lower-case hex digits.
 pub(crate) fn group_key(text: &[u8]) -> Result<GroupKey, Reject> {
     let text = std::str::from_utf8(text).map_err(|_| Reject::Key)?;
     let key: PublicKeyBytes = text.parse().map_err(|_| Reject::Key)?;

@@ -1,28 +1,28 @@
-//! Headers that name the fork of the data behind them (docs/protocol/wire.md 4.7 and 5.2).
+//! The headers that Charon's encoding puts before SSZ data to identify its fork (docs/protocol/wire.md 4.7 and 5.2).
 
 use eth::{DecodeError, Fork};
 
 use crate::reject::Reject;
 
-/// The header of a block: fork, form, and the offset of the block behind it.
+/// The header that precedes an encoded block. On the wire it has the fork, the block's form, and the offset at which the block starts.
 pub(super) struct BlockHeader {
     pub(super) fork: Fork,
     pub(super) form: BlockForm,
 }
 
-/// The forms of a block, with their numbers on the wire.
+/// Whether an encoded block is full or blinded. The discriminants are the wire values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum BlockForm {
     Full = 0,
     Blinded = 1,
-    /// Blinded by the node that holds its payload. Only the fast protocol has this form.
+    /// Blinded by the node that holds the block's payload. Only the fast protocol uses this form.
     Held = 2,
 }
 
-/// Why a header is refused, also one whose form has no place in the message.
+/// The error for a block header that is malformed, or whose block form is not allowed in the message.
 pub(super) const BAD_BLOCK_HEADER: Reject = Reject::Malformed("block header");
 
-/// Bytes of a block's header. The header's last four bytes repeat this number as an offset.
+/// The size of the header that precedes a block, in bytes. The header's last four bytes repeat this number as an offset.
 const BLOCK_HEADER: u32 = 13;
 
 impl BlockHeader {
@@ -31,7 +31,7 @@ impl BlockHeader {
         [&self.fork.number().to_le_bytes()[..], &[self.form as u8], &offset].concat()
     }
 
-    /// The header, and what follows it.
+    /// Decodes the header at the start of `bytes`, and returns it with the remaining bytes.
     pub(super) fn decode(bytes: &[u8]) -> Result<(BlockHeader, &[u8]), Reject> {
         let header = bytes.split_first_chunk::<8>().and_then(|(version, rest)| {
             let (form, rest) = rest.split_first()?;
@@ -45,15 +45,15 @@ impl BlockHeader {
     }
 }
 
-/// Bytes of the header of an attestation or aggregate: fork and offset.
+/// The size of the header that precedes an attestation or aggregate, in bytes. It holds the fork and an offset.
 const AGGREGATE_HEADER: u32 = 12;
 
-/// An attestation or aggregate of that fork, behind its header.
+/// Prepends the fork header to an SSZ-encoded attestation or aggregate.
 pub(super) fn encode_aggregate(fork: Fork, ssz: &[u8]) -> Vec<u8> {
     [&fork.number().to_le_bytes()[..], &AGGREGATE_HEADER.to_le_bytes(), ssz].concat()
 }
 
-/// The SSZ of an attestation or aggregate, behind its header.
+/// Checks and strips the fork header of an attestation or aggregate, and returns the SSZ bytes.
 pub(super) fn aggregate(bytes: &[u8]) -> Result<&[u8], Reject> {
     let header = bytes.split_first_chunk::<8>().and_then(|(version, rest)| {
         let (offset, ssz) = rest.split_first_chunk::<4>()?;
@@ -65,17 +65,17 @@ pub(super) fn aggregate(bytes: &[u8]) -> Result<&[u8], Reject> {
     }
 }
 
-/// The fork of an attestation or aggregate. All supported forks encode these in the same way.
+/// Converts the fork number of an attestation or aggregate to a supported `Fork`. All supported forks encode these in the same way.
 pub(super) fn fork_of_aggregate(number: u64) -> Result<Fork, Reject> {
     Ok(fork(number)?.with_aggregates().map_err(DecodeError::from)?)
 }
 
-/// The fork of a block. Blocks that the program cannot sign yet are refused by name.
+/// Converts a block's fork number to a `Fork`. If Phalanx cannot sign that fork's blocks yet, the error names the fork.
 pub(crate) fn fork_of_block(number: u64) -> Result<Fork, Reject> {
     Ok(fork(number)?.supported().map_err(DecodeError::from)?)
 }
 
-/// The fork of that number.
+/// Converts a fork number from the wire to a `Fork`.
 fn fork(number: u64) -> Result<Fork, Reject> {
     Ok(Fork::try_from(number)?)
 }

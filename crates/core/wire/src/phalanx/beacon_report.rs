@@ -1,4 +1,5 @@
-//! A node's report of its beacon nodes (docs/protocol/fast-wire.md). Equal checkpoints are written once, and named by their place.
+//! Encodes and decodes a node's report on its beacon nodes (docs/protocol/fast-wire.md). Identical checkpoints are written once, in a
+//! table, and are referred to by index.
 
 use duty::beacon_nodes::{BeaconReport, Checkpoints, ClientCode, Clients, Condition, EndpointReport, Role};
 use eth::{Checkpoint, Epoch, Root, Slot};
@@ -6,13 +7,13 @@ use eth::{Checkpoint, Epoch, Root, Slot};
 use super::reader::{Reader, put_number, put_optional};
 use crate::reject::Reject;
 
-/// The flag of a report whose sender has the two-client rule.
+/// The report flag that is set if the sender requires two different consensus and execution clients to agree on checkpoints.
 const TWO_CLIENTS: u8 = 1;
 
-/// The flag of a beacon node that only lacks the latest blocks.
+/// The flag for a beacon node that is merely missing the latest blocks.
 const IS_TRAILING: u8 = 1;
 
-/// The most different checkpoints: those of each beacon node, and the confirmed ones.
+/// The maximum size of the checkpoint table: one entry per beacon node, plus one for the confirmed checkpoints.
 const MOST_CHECKPOINTS: usize = BeaconReport::MOST_ENDPOINTS + 1;
 
 pub(super) fn put_report(report: &BeaconReport, out: &mut Vec<u8>) {
@@ -44,7 +45,8 @@ pub(super) fn put_report(report: &BeaconReport, out: &mut Vec<u8>) {
     }
 }
 
-/// Ignores the flags of later versions, takes their roles for the weakest one, and their conditions for some trouble.
+/// Decodes a beacon node report. For forward compatibility, unknown flags are ignored, an unknown role reads as `Spare`, and an unknown
+/// condition reads as `Unreliable`.
 pub(super) fn report(reader: &mut Reader<'_>) -> Result<BeaconReport, Reject> {
     let [flags, quorum] = reader.array()?;
     let head_slot = reader.optional()?.map(Slot);

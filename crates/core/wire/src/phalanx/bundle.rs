@@ -1,5 +1,5 @@
-//! The bundles of `/phalanx/partials/2.0.0`: each signed object once, followed by the validators that have signed it
-//! (docs/protocol/fast-wire.md).
+//! Encodes and decodes the partial signature bundles of `/phalanx/partials/2.0.0` (docs/protocol/fast-wire.md). A bundle contains each
+//! signed object once, followed by the validators that have signed it.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +13,15 @@ use super::signed;
 use crate::charon::{Codec, DecodedPartials, MAX_ENTRIES, signed_kind};
 use crate::reject::Reject;
 
-/// The first bytes of a group key that name its validator. A position would not do, since nodes have different locks while validators
-/// are added.
+/// The length of the group key prefix that identifies a validator. An index into the lock would not work, because nodes have different
+/// locks while validators are being added.
 const SHORT_ID: usize = 6;
 
-/// The bytes of a whole group key.
+/// The length of a full group key, in bytes.
 const FULL_ID: usize = 48;
 
 impl Codec {
-    /// Encodes this node's partial signatures. The share is left out, because the receiver knows it from the connection.
+    /// Encodes this node's partial signatures as a bundle. The share index is omitted, because the receiver knows it from the connection.
     pub fn encode_bundle(&self, set: &PartialSet) -> Vec<u8> {
         // The number and the bytes of the entries, by their object and by whether they have whole keys.
         let mut groups: BTreeMap<(Vec<u8>, bool), (u64, Vec<u8>)> = BTreeMap::new();

@@ -1,5 +1,5 @@
-//! The messages of `/phalanx/consensus/2.0.0`: votes that name their values by hash, and the unsigned messages of the fast protocol
-//! (docs/protocol/fast-wire.md).
+//! Encodes and decodes the messages of `/phalanx/consensus/2.0.0`: consensus votes, which refer to their values by hash, and the fast
+//! protocol's unsigned messages (docs/protocol/fast-wire.md).
 
 use duty::{
     ConsensusMessage, Duty, DutyKind, MOST_REPORTED_SLASHINGS, PeerMessage, PeerStatus, SyncHead, Value,
@@ -31,7 +31,7 @@ const HAS_ECHO: u8 = 2;
 const HAS_SLOW_LINES: u8 = 4;
 const IS_LEAVING: u8 = 8;
 
-/// Encodes a signed message with its justification. If `sends_value` is set, the value that the message itself names follows.
+/// Encodes a signed consensus message with its justification. If `sends_value` is set, appends the value that the message itself refers to.
 pub fn encode_vote(vote: &ConsensusMessage, sends_value: bool) -> Vec<u8> {
     let ConsensusMessage { message, values, .. } = vote;
     let mut out = vec![VOTE];
@@ -46,7 +46,7 @@ pub fn encode_vote(vote: &ConsensusMessage, sends_value: bool) -> Vec<u8> {
     out
 }
 
-/// Whether the message is one for [`Codec::vote`]. All others are for [`Codec::peer_message`].
+/// Whether the encoded message is a consensus vote, to be decoded with [`Codec::vote`]. Decode all others with [`Codec::peer_message`].
 pub fn is_vote(bytes: &[u8]) -> bool {
     bytes.first() == Some(&VOTE)
 }
@@ -130,10 +130,11 @@ fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
 }
 
 impl Codec {
-    /// Decodes and verifies a vote with its justification. It has its own value, or none.
+    /// Decodes and verifies a consensus vote and its justification. The result includes the vote's own value if that was sent, and no other
+    /// values.
     ///
     /// # Errors
-    /// The first thing that is wrong with it; the vote is to be dropped.
+    /// The first problem found. The caller should drop the vote.
     pub fn vote(&self, bytes: &[u8]) -> Result<ConsensusMessage, Reject> {
         limits::size(bytes.len())?;
         let mut reader = Reader::new("vote", bytes);
@@ -209,7 +210,7 @@ fn read_duty(reader: &mut Reader<'_>) -> Result<Duty, Reject> {
     Ok(Duty::new(Slot(reader.number()?), kind))
 }
 
-/// A round that a signed message can name, too.
+/// Reads a consensus round, accepting the same range as in a signed consensus message.
 fn read_round(reader: &mut Reader<'_>) -> Result<Round, Reject> {
     let round = reader.number()?.cast_signed();
     u64::try_from(round).ok().and_then(Round::new).ok_or(Reject::Round { round, prepared_round: 0 })
@@ -226,7 +227,8 @@ fn read_slashed(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {
         .map(PeerMessage::Slashed)
 }
 
-/// Ignores the flags, kinds of duty and further fields of later versions. If it refused them, such a peer would count as old.
+/// Decodes a peer's status. Flags, duty kinds and trailing fields from later versions are ignored, because rejecting the status would make
+/// that peer count as Charon-only.
 fn read_status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
     let time = |reader: &mut Reader<'_>| reader.array().map(|bytes| Time(i64::from_le_bytes(bytes)));
     let flags = reader.byte()?;

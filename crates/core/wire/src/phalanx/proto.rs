@@ -1,55 +1,56 @@
-//! The protobuf messages of the rollback check (docs/protocol/rollback-check.md). Only the numbers and types of the fields are
-//! on the wire.
+//! The protobuf messages of the rollback check (docs/protocol/rollback-check.md). Field names are not sent, so only field numbers and types
+//! must stay stable.
 
 use prost::Message;
 
-/// One process of a node, from its start to its end.
+/// Identifies one run of a node's process.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Instance {
-    /// Its start, nanoseconds since genesis.
+    /// When the process started, in nanoseconds since genesis.
     #[prost(sint64, tag = "1")]
     pub(super) began_ns: i64,
-    /// 16 bytes that no other process has.
+    /// A 16-byte nonce that is unique to the process.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) nonce: Vec<u8>,
 }
 
-/// The request.
+/// The rollback check's request. It identifies the sending process, and may request the watermarks that the peer has recorded for the
+/// sender.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WatermarkQuery {
     #[prost(message, optional, tag = "1")]
     pub(super) instance: Option<Instance>,
-    /// `at_ns` of the last reply.
+    /// The `at_ns` from the peer's last reply, which proves that the sender was running at that time.
     #[prost(sint64, optional, tag = "2")]
     pub(super) echo_ns: Option<i64>,
-    /// Whether the node requests the watermarks that the peer has of it.
+    /// Whether the sender wants the watermarks that the peer has recorded for it.
     #[prost(bool, tag = "3")]
     pub(super) wants_watermarks: bool,
 }
 
-/// The response.
+/// A peer's response to a `WatermarkQuery`.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WatermarkReply {
-    /// Nanoseconds since genesis.
+    /// The time of the reply, in nanoseconds since genesis.
     #[prost(sint64, tag = "1")]
     pub(super) at_ns: i64,
-    /// Whether `marks` answers such a request. If so, an empty list means that the peer has seen no signature.
+    /// Whether `marks` is the response to a request for watermarks. If so, an empty list means that the peer has seen no signature.
     #[prost(bool, tag = "2")]
     pub(super) has_marks: bool,
     #[prost(message, repeated, tag = "3")]
     pub(super) marks: Vec<Mark>,
-    /// The oldest other process of the requesting node that is running.
+    /// If the requesting node is running as several processes, the oldest one other than the sender of the query.
     #[prost(message, optional, tag = "4")]
     pub(super) duplicate: Option<Instance>,
-    /// Since when the peer has listened without a break, nanoseconds since genesis. Earlier releases leave it out.
+    /// Since when the replying peer has been continuously recording signatures, in nanoseconds since genesis. Earlier releases omit it.
     #[prost(sint64, optional, tag = "5")]
     pub(super) since_ns: Option<i64>,
-    /// Since when the requesting node has reached the peer without a break, nanoseconds since genesis.
+    /// Since when the requesting node has been in uninterrupted contact with the peer, in nanoseconds since genesis.
     #[prost(sint64, optional, tag = "6")]
     pub(super) linked_since_ns: Option<i64>,
 }
 
-/// The highest signatures that the peer has seen of one validator.
+/// One validator's watermark: the highest attestation epochs and block slot that the peer has seen the requesting node sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Mark {
     /// The validator's group key.

@@ -1,17 +1,17 @@
-//! The parts of the fast protocol's messages: numbers as varints, and bytes (docs/protocol/fast-wire.md).
+//! Reads and writes the primitives of the fast protocol's messages: varints and byte strings (docs/protocol/fast-wire.md).
 
 use duty::Duty;
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::reject::Reject;
 
-/// The most bytes that a later version may append to a status or a report.
+/// The maximum number of bytes that a later protocol version may append to a status or a beacon node report.
 const EXTENSION: usize = 4096;
 
-/// Reads the parts of a message from its beginning, without copying.
+/// A cursor that reads the fields of a fast protocol message in order, without copying.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
-    /// What the message is called when it is refused.
+    /// The message's name in errors.
     name: &'static str,
 }
 
@@ -38,12 +38,12 @@ impl<'a> Reader<'a> {
         decode_varint(&mut self.rest).map_err(|_| self.malformed())
     }
 
-    /// A number that is used as a length or a count.
+    /// Reads a varint that is used as a length or a count.
     pub(super) fn count(&mut self) -> Result<usize, Reject> {
         usize::try_from(self.number()?).map_err(|_| self.malformed())
     }
 
-    /// Reads what [`put_optional`] writes.
+    /// Reads an optional number, as written by [`put_optional`].
     pub(super) fn optional(&mut self) -> Result<Option<u64>, Reject> {
         Ok(self.number()?.checked_sub(1))
     }
@@ -54,7 +54,7 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// Reads what [`put_sized`] writes.
+    /// Reads a length-prefixed byte string, as written by [`put_sized`].
     pub(super) fn sized(&mut self) -> Result<&'a [u8], Reject> {
         let length = self.count()?;
         self.take(length)
@@ -64,7 +64,7 @@ impl<'a> Reader<'a> {
         std::mem::take(&mut self.rest)
     }
 
-    /// Ignores what a later version has appended.
+    /// Skips any trailing fields that a later protocol version has appended. Fails if they exceed `EXTENSION` bytes.
     pub(super) fn skip_extension(&mut self) -> Result<(), Reject> {
         if self.rest().len() > EXTENSION { Err(self.malformed()) } else { Ok(()) }
     }
@@ -73,7 +73,7 @@ impl<'a> Reader<'a> {
         self.rest.is_empty()
     }
 
-    /// Refuses a message that goes on after its last part.
+    /// Fails if the message has trailing bytes.
     pub(super) fn end(&self) -> Result<(), Reject> {
         if self.is_empty() { Ok(()) } else { Err(self.malformed()) }
     }
@@ -83,12 +83,12 @@ pub(super) fn put_number(number: u64, out: &mut Vec<u8>) {
     encode_varint(number, out);
 }
 
-/// Writes the number plus one, or 0 for none.
+/// Writes an optional number as a varint: the number plus one, or 0 for `None`.
 pub(super) fn put_optional(number: Option<u64>, out: &mut Vec<u8>) {
     put_number(number.map_or(0, |number| number.saturating_add(1)), out);
 }
 
-/// Writes bytes behind their length.
+/// Writes a length-prefixed byte string.
 pub(super) fn put_sized(bytes: &[u8], out: &mut Vec<u8>) {
     put_number(bytes.len() as u64, out);
     out.extend_from_slice(bytes);

@@ -1,16 +1,16 @@
-//! Complete registrations of validators, as an SSZ list (docs/protocol/registrations.md).
+//! Encodes and decodes fully signed validator registrations as an SSZ list (docs/protocol/registrations.md).
 
 use eth::{Container as _, SignedValidatorRegistration};
 
 use crate::reject::Reject;
 
-/// Bytes of one registration.
+/// The SSZ size of one signed registration, in bytes.
 pub const BYTES: usize = 180;
 
-/// The most registrations in a message.
+/// The maximum number of registrations in one message.
 pub const MAX_COUNT: usize = 1_000;
 
-/// The largest message.
+/// The maximum size of a registrations message, in bytes.
 pub const MAX_BYTES: usize = MAX_COUNT * BYTES;
 
 /// Encodes registrations, one after the other.
@@ -21,7 +21,7 @@ pub fn encode(registrations: &[SignedValidatorRegistration]) -> Vec<u8> {
 /// Decodes registrations. Their signatures are not verified.
 ///
 /// # Errors
-/// The last one is cut off, which is the peer's fault.
+/// The last registration is truncated, which is the peer's fault.
 pub fn decode(bytes: &[u8]) -> Result<Vec<SignedValidatorRegistration>, Reject> {
     bytes.chunks(BYTES).map(|one| Ok(SignedValidatorRegistration::from_ssz(one)?)).collect()
 }

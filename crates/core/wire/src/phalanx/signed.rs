@@ -1,5 +1,5 @@
-//! Splits what a partial signature is over into an object, which the entries of a bundle share, and the fields of each entry
-//! (docs/protocol/fast-wire.md).
+//! Splits a signed message into two parts for a bundle of partial signatures: an *object* that several entries can share, and the fields
+//! that are specific to each entry (docs/protocol/fast-wire.md).
 
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ use super::reader::{Reader, put_number, put_optional, put_sized};
 use crate::charon::checked_subcommittee;
 use crate::reject::Reject;
 
-/// The longest object, in bytes. Each entry gets a copy of its object, so this limits what a bundle grows to. The aggregate of the largest
-/// committee has 493 bytes.
+/// The maximum size of a shared object, in bytes. Decoding copies the object into each entry, so this bounds a decoded bundle's size. The
+/// largest committee's aggregate takes 493 bytes.
 const LONGEST_OBJECT: usize = 512;
 
-/// Writes the entry's own fields, and returns the object.
+/// Appends the entry-specific fields of `signed` to `fields`, and returns the encoded object that entries can share.
 pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
     let slot_and_root = |slot: Slot, root: Root| [&slot.0.to_le_bytes()[..], &root.0].concat();
     match signed {
@@ -66,10 +66,10 @@ pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// Reads the fields of an entry and joins them with the object.
+/// A closure that reads one bundle entry's fields, and combines them with the shared object into the signed message.
 pub(super) type Join = Box<dyn Fn(&mut Reader<'_>) -> Result<Signed, Reject>>;
 
-/// Decodes an object once for all its entries.
+/// Decodes a bundle's shared object once, and returns a closure that decodes each of its entries.
 pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Join, Reject> {
     if bytes.len() > LONGEST_OBJECT {
         return Err(Reject::Malformed("bundle: a signed object is too long"));
@@ -135,7 +135,7 @@ pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Joi
     })
 }
 
-/// Refuses committees and subcommittees that do not exist, as Charon's encoding does.
+/// Rejects committee and subcommittee indices that are out of range, as the decoder for Charon's encoding does.
 pub(super) fn check(preset: Preset, signed: &Signed) -> Result<(), Reject> {
     let subcommittee = match signed {
         Signed::Attestation { committee, .. } if committee.0 >= preset.committees_per_slot() => {

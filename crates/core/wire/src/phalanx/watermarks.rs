@@ -1,4 +1,5 @@
-//! The messages of the rollback check (docs/protocol/rollback-check.md).
+//! Encodes and decodes the messages of the rollback check, in which a node learns from its peers what it has signed
+//! (docs/protocol/rollback-check.md).
 
 use cluster::GroupKey;
 use duty::{AttestationEpochs, InstanceId, Time, Watermark, WatermarkQuery, WatermarkReply, Watermarks};
@@ -10,7 +11,7 @@ use crate::charon::MAX_ENTRIES;
 use crate::fields::{Field, Fields};
 use crate::reject::Reject;
 
-/// The number of the field with the watermarks.
+/// The protobuf field number of the watermarks in a reply.
 const MARKS: u32 = 3;
 
 /// Encodes a query.
@@ -47,7 +48,7 @@ pub fn encode_watermark_reply(reply: &WatermarkReply) -> Vec<u8> {
     reply.encode_to_vec()
 }
 
-/// Decodes a reply. It counts the marks before it allocates memory for them.
+/// Decodes a watermark reply. The watermarks are counted before any memory is allocated for them.
 ///
 /// # Errors
 /// The message is malformed, which is the peer's fault.

@@ -1,4 +1,4 @@
-//! A codec that has seen a message or a value answers as a new one does, also for one that differs in a single byte.
+//! Tests that a codec with a cached message or value returns the same results as a new codec, even for input that differs in a single byte.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -59,7 +59,7 @@ fn nearly(bytes: &[u8]) -> Vec<Vec<u8>> {
     changed.chain([bytes[..bytes.len() - 1].to_vec(), [bytes, &[0]].concat()]).collect()
 }
 
-/// Each of the others is read twice, so that a refusal which is remembered as a success shows too.
+/// Each mutated input is read twice, to also catch a rejection that is cached as a success.
 fn assert_reads_as_a_new_codec<T: PartialEq + Debug>(
     known: &[u8],
     read: impl Fn(&Codec, &[u8]) -> Option<T>,

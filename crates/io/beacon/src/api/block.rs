@@ -1,32 +1,32 @@
-//! The fields of a block that show which duties were done.
+//! A partial view of a beacon block, with just the fields that show which duties were performed.
 
 use eth::{Address, CommitteeIndex, Hash32, Root, SignedVoluntaryExit, Slot, ValidatorIndex};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// A block of the Beacon API, of any fork since Electra, without the fields that no duty needs.
+/// A block from the Beacon API, of any fork since Electra, reduced to the fields that show which duties were performed.
 #[derive(Debug, Deserialize)]
 pub struct Block {
     message: Message,
 }
 
 impl Block {
-    /// Its slot.
+    /// Returns the block's slot.
     pub fn slot(&self) -> Slot {
         self.message.slot
     }
 
-    /// The root of the state after it. This identifies the block, because the state commits to it.
+    /// Returns the block's post-state root. It identifies the block, because the state commits to the block.
     pub fn state_root(&self) -> Option<Root> {
         self.message.state_root
     }
 
-    /// The validator that proposed it.
+    /// Returns the validator that proposed the block.
     pub fn proposer(&self) -> ValidatorIndex {
         self.message.proposer_index
     }
 
-    /// The address that gets its fees.
+    /// Returns the address that receives the block's fees.
     pub fn fee_recipient(&self) -> Address {
         match &self.message.body.payload {
             Payload::Inside { execution_payload, .. } => execution_payload.fee_recipient,
@@ -36,7 +36,7 @@ impl Block {
         }
     }
 
-    /// How many blobs it has.
+    /// Returns the number of blobs in the block.
     pub fn blobs(&self) -> usize {
         match &self.message.body.payload {
             Payload::Inside { blob_kzg_commitments, .. } => blob_kzg_commitments.len(),
@@ -46,7 +46,7 @@ impl Block {
         }
     }
 
-    /// The payload that it promises; none before Gloas.
+    /// Returns the block's execution payload bid, or `None` before Gloas.
     pub fn bid(&self) -> Option<&Bid> {
         match &self.message.body.payload {
             Payload::Inside { .. } => None,
@@ -56,7 +56,8 @@ impl Block {
         }
     }
 
-    /// Whether each member of the payload committee of the slot before voted, by position. Empty without any vote.
+    /// Returns whether each member of the previous slot's payload committee attested, in committee order. Empty if the block has no payload
+    /// attestations.
     pub fn payload_votes(&self) -> Vec<bool> {
         let Payload::Beside { payload_attestations, .. } = &self.message.body.payload else {
             return Vec::new();
@@ -68,17 +69,17 @@ impl Block {
         votes.reduce(either).unwrap_or_default()
     }
 
-    /// The validators whose exits it includes.
+    /// Returns the validators whose voluntary exits the block includes.
     pub fn exits(&self) -> impl Iterator<Item = ValidatorIndex> + '_ {
         self.message.body.voluntary_exits.iter().map(|exit| exit.message.validator_index)
     }
 
-    /// Whether each member of the sync committee signed the parent, by position.
+    /// Returns whether each sync committee member signed the parent block, in committee order.
     pub fn sync_bits(&self) -> Vec<bool> {
         bits(&self.message.body.sync_aggregate.sync_committee_bits)
     }
 
-    /// The attestations that it includes.
+    /// Returns the attestations that the block includes.
     pub fn attestations(&self) -> &[Attestation] {
         &self.message.body.attestations
     }
@@ -87,15 +88,15 @@ impl Block {
 /// An attestation committee.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Committee {
-    /// Its number in the slot.
+    /// The committee's index within its slot.
     pub index: CommitteeIndex,
-    /// The slot in which it attests.
+    /// The slot in which the committee attests.
     pub slot: Slot,
-    /// Its members, in the order of the bits of an attestation.
+    /// The committee's members, in the order of an attestation's aggregation bits.
     pub validators: Vec<ValidatorIndex>,
 }
 
-/// An aggregate of the same vote by members of one or more committees.
+/// An aggregate attestation in a block. Its attesters may come from several committees.
 #[derive(Debug, Deserialize)]
 pub struct Attestation {
     data: Data,
@@ -111,13 +112,13 @@ impl Attestation {
         self.data.slot
     }
 
-    /// The committees, in order.
+    /// Returns the indices of the committees that the attestation covers, in ascending order.
     pub fn committees(&self) -> impl Iterator<Item = CommitteeIndex> {
         let bits = bits(&self.committee_bits).into_iter().enumerate();
         bits.filter(|(_, is_set)| *is_set).map(|(index, _)| CommitteeIndex(index as u64))
     }
 
-    /// The validators that voted. `None` if `known` lacks one of its committees.
+    /// Returns the validators that attested, or `None` if one of the attestation's committees is missing from `known`.
     pub fn voters(&self, known: &[Committee]) -> Option<Vec<ValidatorIndex>> {
         let find = |index| known.iter().find(|known| (known.slot, known.index) == (self.slot(), index));
         let committees: Vec<&Committee> = self.committees().map(find).collect::<Option<_>>()?;
@@ -125,7 +126,7 @@ impl Attestation {
         Some(members.zip(self.votes()).filter(|(_, voted)| *voted).map(|(voter, _)| *voter).collect())
     }
 
-    /// Whether each member of the committees voted, one committee after the other.
+    /// Returns the aggregation bits: whether each member attested, one committee after another.
     pub fn votes(&self) -> Vec<bool> {
         without_delimiter(bits(&self.aggregation_bits))
     }
@@ -149,7 +150,8 @@ struct Body {
     payload: Payload,
 }
 
-/// Before Gloas a block has its payload, or the payload's header if it is blinded. From Gloas on it has a bid.
+/// The payload-related fields of a block body. Before Gloas, a block contains its execution payload, or the payload header if it is
+/// blinded. From Gloas on, it contains a bid.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Payload {
@@ -164,12 +166,12 @@ enum Payload {
     },
 }
 
-/// The promise of a payload, without the fields that no duty needs.
+/// A Gloas execution payload bid, reduced to the fields that are needed to check duties.
 #[derive(Debug, Deserialize)]
 pub struct Bid {
-    /// The payload that the block builds on.
+    /// The hash of the execution block that the bid's payload builds on.
     pub parent_block_hash: Hash32,
-    /// The promised payload.
+    /// The execution block hash of the payload that the bid commits to.
     pub block_hash: Hash32,
     fee_recipient: Address,
     blob_kzg_commitments: Vec<IgnoredAny>,
@@ -202,7 +204,7 @@ struct Data {
     slot: Slot,
 }
 
-/// A state root is only a cache key, so a malformed one counts as missing.
+/// Deserializes an optional root, and treats a malformed one as `None`. That is safe because a state root is only used as a cache key.
 pub(crate) fn root_if_valid<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Root>, D::Error> {
     Ok(Option::<String>::deserialize(deserializer)?.and_then(|text| text.parse().ok()))
 }
@@ -216,7 +218,7 @@ fn bits(bytes: &[u8]) -> Vec<bool> {
     bytes.iter().flat_map(|byte| (0..8).map(move |bit| byte >> bit & 1 == 1)).collect()
 }
 
-/// A bitlist ends before its last set bit.
+/// Strips the delimiter (the last set bit) and the padding after it from an SSZ bitlist.
 fn without_delimiter(mut bits: Vec<bool>) -> Vec<bool> {
     let end = bits.iter().rposition(|bit| *bit).unwrap_or(0);
     bits.truncate(end);

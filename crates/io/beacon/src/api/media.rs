@@ -1,4 +1,4 @@
-//! The two encodings of the Beacon API, and which of them an `Accept` header prefers.
+//! Content negotiation between the Beacon API's two encodings, JSON and SSZ.
 
 /// An encoding of the Beacon API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,7 +10,7 @@ pub(crate) enum MediaType {
 }
 
 impl MediaType {
-    /// The name in `Content-Type` and `Accept`.
+    /// Returns the media type as it appears in `Content-Type` and `Accept` headers.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             MediaType::Json => "application/json",
@@ -18,15 +18,15 @@ impl MediaType {
         }
     }
 
-    /// Reads a `Content-Type`; parameters such as `charset` are ignored. `None`: neither of the two.
+    /// Parses a `Content-Type` value, ignoring parameters such as `charset`. Returns `None` if it is neither JSON nor SSZ.
     pub(crate) fn of_content_type(value: &str) -> Option<MediaType> {
         let name = value.split(';').next().unwrap_or_default().trim();
         [MediaType::Json, MediaType::Ssz].into_iter().find(|media| name.eq_ignore_ascii_case(media.as_str()))
     }
 }
 
-/// The encoding an `Accept` header prefers (RFC 9110 12.5.1: quality values, wildcards; at equal quality JSON).
-/// Without a header everything is accepted. `None`: neither encoding is acceptable.
+/// Returns the encoding that an `Accept` header prefers, honouring quality values and wildcards (RFC 9110 12.5.1). JSON wins a tie, and is
+/// the default without a header. Returns `None` if neither encoding is acceptable.
 pub(crate) fn negotiate(accept: Option<&str>) -> Option<MediaType> {
     let Some(accept) = accept.filter(|accept| !accept.trim().is_empty()) else {
         return Some(MediaType::Json);
@@ -40,7 +40,7 @@ pub(crate) fn negotiate(accept: Option<&str>) -> Option<MediaType> {
     }
 }
 
-/// Quality in thousandths: that of the most specific range naming `media`, 0 when none does.
+/// Returns the quality value, in thousandths, of the most specific `Accept` range that matches `media`. Returns 0 if none matches.
 fn quality(accept: &str, media: MediaType) -> u32 {
     let mut best = (0, 0);
     for range in accept.split(',').take(32) {

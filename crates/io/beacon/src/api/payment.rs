@@ -1,74 +1,74 @@
-//! The fields of a block that show whom it pays.
+//! A partial view of a beacon block, with just the fields that show who gets paid.
 
 use eth::containers::gloas::SignedExecutionPayloadBid;
 use eth::{Address, BuilderBid, Hash32, ValidatorIndex};
 use serde::{Deserialize, Deserializer};
 
-/// What a block of the chain says about its fees.
+/// The payment details of a block on the chain: its proposer, and where its fees go.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "Signed")]
 pub struct BlockPayment {
-    /// The validator that has proposed it.
+    /// The validator that proposed the block.
     pub proposer: ValidatorIndex,
-    /// Its payload, or the promise of one.
+    /// The block's execution payload or, from Gloas on, its payload bid.
     #[serde(rename = "terms")]
     pub kind: PaymentKind,
 }
 
-/// How a block pays.
+/// The part of a block that determines its payments, which depends on the fork.
 #[derive(Clone, Debug)]
 pub enum PaymentKind {
-    /// Before Gloas the block has its payload.
+    /// Before Gloas, the block contains its execution payload.
     Payload(Payload),
-    /// From Gloas on it has a bid.
+    /// From Gloas on, the block contains a bid for a payload.
     Bid(Bid),
 }
 
-/// A payload, without the fields that pay nobody.
+/// An execution payload, reduced to the fields that are needed to check payments.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Payload {
-    /// Who gets the priority fees. A builder usually names itself.
+    /// The address that receives the priority fees. A builder usually sets its own address.
     pub fee_recipient: Address,
-    /// The payload before it.
+    /// The hash of the parent execution block.
     pub parent_hash: Hash32,
-    /// Its own hash.
+    /// The hash of this execution block.
     pub block_hash: Hash32,
-    /// Its transactions. A builder usually pays the proposer with the last one.
+    /// The encoded transactions. A builder usually pays the proposer in the last one.
     #[serde(deserialize_with = "transactions")]
     pub transactions: Vec<Vec<u8>>,
-    /// What the beacon chain pays out in it.
+    /// The withdrawals from the beacon chain that this payload pays out.
     pub withdrawals: Vec<Withdrawal>,
 }
 
-/// A payment from the beacon chain.
+/// A withdrawal from the beacon chain to an execution address.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Withdrawal {
-    /// Who gets it.
+    /// The address that receives the withdrawal.
     pub address: Address,
-    /// In Gwei.
+    /// The amount withdrawn, in Gwei.
     #[serde(deserialize_with = "quoted")]
     pub amount: u64,
 }
 
-/// A bid, without the fields that pay nobody.
+/// A Gloas execution payload bid, reduced to the fields that are needed to check payments.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct Bid {
-    /// Whom the builder pays.
+    /// The address that the builder pays.
     pub fee_recipient: Address,
-    /// The payload that the block builds on.
+    /// The hash of the execution block that the bid's payload builds on.
     pub parent_block_hash: Hash32,
-    /// The promised payload.
+    /// The execution block hash of the payload that the bid commits to.
     pub block_hash: Hash32,
-    /// The builder, or [`eth::containers::gloas::SELF_BUILD`].
+    /// The builder's index, or [`eth::containers::gloas::SELF_BUILD`] for a self-built payload.
     #[serde(deserialize_with = "quoted")]
     pub builder_index: u64,
-    /// What the beacon chain takes from the builder's stake for the fee recipient, in Gwei.
+    /// The amount that the beacon chain transfers from the builder's stake to the fee recipient, in Gwei.
     #[serde(deserialize_with = "quoted")]
     pub value: u64,
-    /// What the builder has promised beyond that, in Gwei. The chain does not enforce it.
+    /// The amount that the builder promises to pay on top of `value`, in Gwei. The chain does not enforce it.
     #[serde(default, deserialize_with = "eth::optional::or_zero")]
     pub execution_payment: u64,
-    /// What shows who has signed the bid. `None` for an own payload, or if the beacon node has left out a field of the bid.
+    /// The data needed to verify who signed the bid. `None` for a self-built payload, or if the beacon node omitted a field of the bid.
     #[serde(skip)]
     pub signed: Option<BuilderBid>,
 }
@@ -105,7 +105,8 @@ impl TryFrom<Signed> for BlockPayment {
     }
 }
 
-/// The signature covers every field of the bid, but the payment can be checked without the other fields.
+/// Parses a signed bid. If fields that do not affect the payment are missing, the bid is still returned, but `signed` is `None`, because
+/// the signature covers every field.
 fn read_bid(signed: &serde_json::Value) -> Option<Bid> {
     let bid = Bid::deserialize(signed.get("message")?).ok()?;
     let whole = SignedExecutionPayloadBid::deserialize(signed).ok();

@@ -1,41 +1,40 @@
-//! Validators as `/eth/v1/beacon/states/{state_id}/validators` lists them.
+//! Types for the validators that `/eth/v1/beacon/states/{state_id}/validators` returns.
 
 use cluster::funding::Registered;
 use cluster::{Balance, GroupKey};
 use eth::{Epoch, Hash32, PublicKeyBytes, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
-/// A validator of the beacon state.
+/// A validator's record in the beacon state, with its status and balance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validator {
-    /// Position in the registry.
+    /// The validator's index in the registry.
     pub index: ValidatorIndex,
-    /// Its public key on the chain.
+    /// The validator's public key on the chain.
     pub pubkey: PublicKeyBytes,
-    /// Its status.
+    /// The validator's lifecycle status.
     pub status: ValidatorStatus,
     /// Balance in Gwei.
     pub balance: u64,
-    /// Its first active epoch; `FAR_FUTURE_EPOCH` while it is not scheduled, `None` if the beacon node does not report
+    /// The validator's first active epoch. `FAR_FUTURE_EPOCH` until activation is scheduled, and `None` if the beacon node does not report
     /// it.
     pub activation_epoch: Option<Epoch>,
-    /// What else the state has about it.
+    /// The validator's other fields, which no duty depends on.
     pub details: Details,
 }
 
-/// The fields of a validator on which no duty depends. One that is missing or malformed is `None`, and so is an epoch that is
-/// not scheduled.
+/// The validator fields that no duty depends on. A missing or malformed field is `None`, and so is an epoch that is not scheduled yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Details {
-    /// Where its stake goes.
+    /// The withdrawal credentials, which determine where the stake is withdrawn to.
     pub withdrawal_credentials: Option<Hash32>,
-    /// Its effective balance in Gwei.
+    /// The validator's effective balance, in Gwei.
     pub effective_balance: Option<u64>,
-    /// The epoch that has to be finalized before it is activated.
+    /// The epoch that must be finalized before the validator can be activated.
     pub eligibility_epoch: Option<Epoch>,
-    /// The first epoch in which it is not active.
+    /// The first epoch in which the validator is no longer active.
     pub exit_epoch: Option<Epoch>,
-    /// The epoch from which its stake is paid out.
+    /// The epoch from which the validator's stake can be withdrawn.
     pub withdrawable_epoch: Option<Epoch>,
 }
 
@@ -56,7 +55,7 @@ pub enum ValidatorStatus {
 }
 
 impl ValidatorStatus {
-    /// The name in the Beacon API.
+    /// Returns the status as the Beacon API spells it.
     pub fn name(self) -> &'static str {
         match self {
             Self::PendingInitialized => "pending_initialized",
@@ -71,18 +70,18 @@ impl ValidatorStatus {
         }
     }
 
-    /// Whether it has attestation and block duties now.
+    /// Whether a validator with this status has attestation and block duties.
     pub fn is_active(self) -> bool {
         matches!(self, Self::ActiveOngoing | Self::ActiveExiting | Self::ActiveSlashed)
     }
 
-    /// Whether it is slashed.
+    /// Whether the status is one of the two slashed statuses.
     pub fn is_slashed(self) -> bool {
         matches!(self, Self::ActiveSlashed | Self::ExitedSlashed)
     }
 }
 
-/// The JSON entry, without fields that Phalanx does not need.
+/// One entry of a validators response, without the fields that Phalanx does not need.
 #[derive(Deserialize)]
 pub(crate) struct ValidatorEntry {
     index: ValidatorIndex,
@@ -109,7 +108,7 @@ struct ValidatorRecord {
     withdrawable_epoch: Option<u64>,
 }
 
-/// A value that is written as text; `None` for anything else.
+/// Deserializes a value from a JSON string. Returns `None` if the value is not a string or does not parse.
 fn if_valid<'de, D: serde::Deserializer<'de>, T: std::str::FromStr>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
@@ -133,7 +132,8 @@ impl From<ValidatorEntry> for Validator {
     }
 }
 
-/// The JSON entry with what decides about deposits. Duties do not depend on these fields, so they are demanded only here.
+/// One entry of a validators response, with the fields that decisions about deposits need. Duties do not depend on these fields, so only
+/// this type requires them.
 #[derive(Deserialize)]
 pub(crate) struct StakeEntry {
     #[serde(with = "eth::quoted_u64")]

@@ -14,11 +14,13 @@ use super::{Client, read};
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// The attestation data for `slot`. An endpoint may take `timeout` for it, or the usual time if that is longer. Since Gloas requests
-    /// name no committee: the index in the data says something else. An endpoint that demands one all the same gets committee 0.
+    /// Fetches the attestation data for `slot`. Each endpoint gets `timeout` or the configured query timeout, whichever is longer.
+    ///
+    /// From Gloas on, requests have no committee, because the data's index field has a different meaning. If an endpoint still requires
+    /// one, it is sent committee 0.
     ///
     /// # Errors
-    /// When no endpoint answers, or none for this slot.
+    /// No endpoint responds with data for this slot.
     pub async fn attestation_data(
         &self,
         slot: Slot,
@@ -44,10 +46,10 @@ impl Client {
         .await
     }
 
-    /// The attestation data of the endpoint at this position, within the usual time.
+    /// Fetches the attestation data from the endpoint at this position, using the configured query timeout.
     ///
     /// # Errors
-    /// When it does not answer, or not for this slot.
+    /// The endpoint does not respond with data for this slot.
     pub async fn attestation_data_at(
         &self,
         position: usize,
@@ -73,11 +75,11 @@ impl Client {
 }
 
 impl Client {
-    /// The aggregate of the votes for `data_root` in this committee, the one that is
-    /// worth most among those of the preferred endpoints.
+    /// Fetches this committee's aggregate attestation for `data_root` from the preferred endpoints, and returns the one that `worth` scores
+    /// highest.
     ///
     /// # Errors
-    /// When no endpoint has such an aggregate. An endpoint without such votes answers 404, but may receive some later.
+    /// No endpoint has such an aggregate. An endpoint without matching attestations returns 404, but may receive some later.
     pub async fn aggregate(
         &self,
         preset: Preset,
@@ -123,7 +125,7 @@ impl Client {
     }
 }
 
-/// Decodes an aggregate of a supported fork with at least one vote.
+/// Decodes an aggregate attestation. Fails if its fork is unsupported, or if it has no attesters.
 fn read_aggregate(preset: Preset, response: &ApiResponse) -> Result<Attestation, Problem> {
     #[derive(Deserialize)]
     struct Entry {

@@ -12,21 +12,21 @@ use crate::api::{
 };
 use crate::error::{Error, Problem};
 
-/// How many blocks' builders are remembered. Each endpoint may build a block of its own for a slot.
+/// The number of recently produced blocks whose builders are remembered. Each endpoint may produce its own block for a slot.
 const KEPT_BUILDERS: usize = 128;
 
-/// An unsigned block with its value.
+/// An unsigned block from a beacon node, with the rewards that it is expected to pay.
 #[derive(Clone, Debug)]
 pub struct ProducedBlock {
-    /// The block.
+    /// The unsigned block.
     pub proposal: Proposal,
-    /// What its execution payload pays, in Wei, if the beacon node reports it.
+    /// The value of the block's execution payload, in Wei, if the beacon node reports it.
     pub payload_value_wei: Option<u128>,
-    /// What the chain pays its proposer, in Wei, if the beacon node reports it.
+    /// The proposer's consensus layer reward, in Wei, if the beacon node reports it.
     pub block_value_wei: Option<u128>,
 }
 
-/// The builder that has the payload of a block. Its address is submitted with the block, so that it gets the block at
+/// The builder that holds a produced block's payload. Its URL is submitted with the signed block, so that the builder gets the block at
 /// once and publishes the payload.
 pub(crate) struct ChosenBuilder {
     pub(super) block: Root,
@@ -34,12 +34,11 @@ pub(crate) struct ChosenBuilder {
 }
 
 impl Client {
-    /// Requests a block for `slot` from the first endpoint that can produce one. `randao_reveal` must be the
-    /// validator's complete signature, not a share's. `builder_boost` is the percentage applied to builders' bids: 0
-    /// never accepts one, `u64::MAX` always does.
+    /// Requests a block for `slot` from the first endpoint that can produce one. `randao_reveal` must be the validator's full signature,
+    /// not a partial one. `builder_boost` is the percentage applied to builders' bids: 0 never accepts one, `u64::MAX` always does.
     ///
     /// # Errors
-    /// When no endpoint produces a block of this slot.
+    /// No endpoint produces a block for this slot.
     pub async fn produce_block(
         &self,
         preset: Preset,
@@ -54,14 +53,14 @@ impl Client {
         self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), supported).await
     }
 
-    /// Requests a block of Gloas or later, with the payload if the beacon node builds it itself. The first arguments are those
-    /// of [`Client::produce_block`]; the last says which payloads it may take from builders.
+    /// Requests a block for Gloas or later, including the payload if the beacon node builds it locally. `builders` says which builder bids
+    /// the beacon node may accept. The other arguments are as for [`Client::produce_block`].
     ///
-    /// Newer beacon nodes take a POST with that in its body. Older ones take a GET, and know no builders to ask. So only a
-    /// request without builders is repeated as a GET. It is the caller who decides to do without them.
+    /// Newer beacon nodes accept a POST with `builders` as its body. Older ones accept only a GET, and cannot query builders. So a rejected
+    /// request is retried as a GET only if it lists no builders: going without them is the caller's decision.
     ///
     /// # Errors
-    /// When no endpoint produces a block of this slot.
+    /// No endpoint produces a block for this slot.
     pub async fn produce_block_v4(
         &self,
         preset: Preset,
@@ -182,7 +181,7 @@ fn from_json(
     })
 }
 
-/// Version 3 of the request says whether the block is blinded, version 4 whether the payload is beside it.
+/// Returns whether a produced block is blinded. A v3 response says so directly; a v4 response says whether the payload is included.
 fn is_blinded(blinded: Option<bool>, included: Option<bool>) -> Option<bool> {
     blinded.or(included.map(|included| !included))
 }

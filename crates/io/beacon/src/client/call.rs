@@ -1,4 +1,4 @@
-//! One request to a beacon node, with its limits.
+//! Describes a single request to a beacon node, with its timeout and its response size limit.
 
 use std::time::Duration;
 
@@ -13,78 +13,80 @@ use super::config::ClientConfig;
 use crate::api::{BLOCK_BODY_MAX, MediaType};
 use crate::error::Problem;
 
-/// Most bytes read of each kind of answer, after decompression.
+/// The maximum size of each kind of response, in bytes after decompression.
 pub struct Limits;
 
 impl Limits {
-    /// Genesis, syncing, version, peer count, attestation data, a sync contribution, a block's root.
+    /// The limit for small responses: genesis, sync status, version, peer count, attestation data, a sync contribution or a block root.
     pub const SMALL: usize = 4 << 10;
-    /// An aggregate: in the largest slot it has 131 072 bits, 33 kB of JSON.
+    /// The limit for an aggregate attestation. In the largest slot, it has 131,072 bits, or 33 kB of JSON.
     pub const AGGREGATE: usize = 64 << 10;
-    /// A block header.
+    /// The limit for a block header.
     pub const HEADER: usize = 16 << 10;
-    /// The chain's configuration.
+    /// The limit for the chain's configuration.
     pub(crate) const SPEC: usize = 256 << 10;
-    /// Duties of an epoch.
+    /// The limit for an epoch's duties.
     pub const DUTIES: usize = 8 << 20;
-    /// Validators of a state, asked by id.
+    /// The limit for a list of validators that were requested by id.
     pub const VALIDATORS: usize = 16 << 20;
-    /// A block with its blobs.
+    /// The limit for a block with its blobs.
     pub const BLOCK: usize = BLOCK_BODY_MAX;
-    /// An error body.
+    /// The limit for an error body.
     pub const ERROR: usize = 64 << 10;
-    /// One server-sent event.
+    /// The limit for one server-sent event.
     pub(crate) const EVENT: usize = 256 << 10;
-    /// One event of a stream with attester slashings. Each of their two attestations may list all 131,072 attesters of a slot.
+    /// The limit for one event on a stream that includes attester slashings. Each of a slashing's two attestations may list all 131,072
+    /// attesters of a slot.
     pub(crate) const SLASHING_EVENT: usize = 4 << 20;
 }
 
 /// A request with its time and size limits.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    /// Label of the metrics and name in errors.
+    /// The request's name in metric labels and errors.
     pub(crate) name: &'static str,
     pub(crate) method: Method,
-    /// Path and query.
+    /// The URL path and query string.
     pub(crate) path: String,
-    /// Another form of the request, for endpoints at which this one does not work.
+    /// A fallback form of the request, for endpoints that cannot handle this one.
     pub(crate) plainer_form: Option<PlainerForm>,
     pub(crate) accept: &'static str,
     pub(crate) body: Option<(MediaType, Bytes)>,
     pub(crate) fork: Option<Fork>,
-    /// More headers.
+    /// Extra headers to send with the request.
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) limit: usize,
     pub(crate) timeout: Duration,
-    /// Whether the request goes on after `timeout`, until its answer is useless.
+    /// Whether the request keeps running after `timeout`, until its response is no longer useful.
     pub(crate) is_retried: bool,
     pub(crate) priority: Priority,
-    /// After this time the next endpoint is asked as well; `None`: after the time that the first one usually takes.
+    /// The delay before a hedged request goes to the next endpoint. If `None`, it is derived from the first endpoint's usual latency.
     pub(crate) hedge_delay: Option<Duration>,
-    /// Whether status 503 only says that there is nothing to answer yet.
+    /// Whether status 503 only means that the requested data is not available yet.
     pub(crate) may_be_early: bool,
-    /// Whether the answer of an endpoint that is behind is worse than none.
+    /// Whether to discard the response of an endpoint that is not synced, because it is worse than no response.
     pub(crate) needs_sync: bool,
-    /// Whether the endpoints that have the followed head are asked first.
+    /// Whether to first query the endpoints that have the head that this node follows.
     pub(crate) needs_head: bool,
 }
 
-/// How a request can be made plainer.
+/// A fallback form of a request, for endpoints that cannot handle the usual form.
 #[derive(Clone, Debug)]
 pub(crate) enum PlainerForm {
     /// The path and query of an older version of the Beacon API.
     OlderPath(String),
-    /// An answer in JSON. An answer in SSZ depends on headers, which some gateways drop.
+    /// Requests JSON instead of SSZ. An SSZ response depends on headers, which some gateways drop.
     JsonResponse,
-    /// The path of a full block, for endpoints that serve no blinded one.
+    /// The path for a full block, for endpoints that do not serve blinded blocks.
     FullBlock(String),
 }
 
 impl PlainerForm {
-    /// Whether the request's other form may avoid this problem. `was_plainer` says which form has had it.
+    /// Whether retrying in the request's other form may avoid this problem. `was_plainer` is true if the fallback form was the one that
+    /// failed.
     pub(crate) fn may_avoid(&self, problem: &Problem, was_plainer: bool) -> bool {
         match self {
-            // A missing full block is an empty slot, which the refusal of the blinded route would hide.
+            // A missing full block means an empty slot. Retrying would hide that behind the blinded route's rejection.
             PlainerForm::FullBlock(_) if was_plainer => false,
             PlainerForm::OlderPath(_) => matches!(problem, Problem::Status { code: 400 | 422, .. }),
             PlainerForm::JsonResponse => {
@@ -99,7 +101,7 @@ impl PlainerForm {
         }
     }
 
-    /// How long this form is tried first, once it has worked in place of the usual one.
+    /// Returns how long this fallback form stays the first choice after it has worked in place of the usual form.
     pub(crate) fn preferred_for(&self) -> Duration {
         match self {
             // A temporary error also leads to this form, and a full block is many times as large.
@@ -118,17 +120,17 @@ impl PlainerForm {
     }
 }
 
-/// A complete answer with a 2xx status.
+/// A fully read response with a 2xx status.
 pub(crate) struct ApiResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
 }
 
-/// The pauses before an endpoint gets a block or a payload again. Other failed requests are repeated by their callers.
+/// The backoff before a block or a payload is resubmitted to an endpoint. Other failed requests are retried by their callers.
 const BACKOFF: Backoff = Backoff::between_ms(250, 500);
 
-/// Prefers SSZ; every node understands JSON.
+/// An `Accept` header that prefers SSZ and falls back to JSON, which every beacon node supports.
 pub(crate) const SSZ_OR_JSON: &str = "application/octet-stream;q=1,application/json;q=0.9";
 
 impl Call {
@@ -158,7 +160,7 @@ impl Call {
         }
     }
 
-    /// A query with a JSON body.
+    /// Creates a query that is sent as a POST with a JSON body.
     pub(crate) fn post_json(
         config: &ClientConfig,
         name: &'static str,
@@ -170,7 +172,7 @@ impl Call {
         Call { method: Method::POST, body: Some((MediaType::Json, body)), ..call }
     }
 
-    /// A submission. Only the status of the answer matters.
+    /// Creates a submission, a POST for which only the response status matters.
     pub(crate) fn submit(
         config: &ClientConfig,
         name: &'static str,
@@ -188,7 +190,7 @@ impl Call {
         }
     }
 
-    /// How the request is repeated, if its answer keeps its value for so long.
+    /// Returns the request's retry policy. `lifetime` is how long a response remains useful.
     pub(crate) fn retry_policy(&self, lifetime: Duration) -> RetryPolicy {
         RetryPolicy {
             kind: self.name,
@@ -199,7 +201,7 @@ impl Call {
         }
     }
 
-    /// Whether the answer takes much work: duties, validators or a block.
+    /// Whether the request is expensive for a beacon node to serve: duties, validators or a block.
     pub(crate) fn is_heavy(&self) -> bool {
         self.limit >= Limits::DUTIES
     }

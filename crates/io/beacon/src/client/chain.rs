@@ -12,10 +12,10 @@ use crate::api::{BlockSummary, PeerCount, Syncing};
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// The chain's genesis, the same at every endpoint that is not refused.
+    /// Returns the chain's genesis, and fetches it if it is not known yet. Endpoints with a different genesis are rejected.
     ///
     /// # Errors
-    /// When no endpoint of the right network answers. Beacon nodes answer 404 before genesis is known.
+    /// No endpoint on the right network responds. Beacon nodes return 404 before genesis is known.
     pub async fn genesis(&self) -> Result<Genesis, Error> {
         let known = *self.inner.genesis.read();
         match known {
@@ -30,10 +30,11 @@ impl Client {
         }
     }
 
-    /// The configuration of the first endpoint that answers and is not refused. [`Client::specs`] asks all of them.
+    /// Fetches the chain configuration from the first endpoint that responds and is on the right chain. [`Client::specs`] queries all of
+    /// them.
     ///
     /// # Errors
-    /// When no such endpoint answers with a valid configuration.
+    /// No such endpoint responds with a valid configuration.
     pub async fn spec(&self) -> Result<Spec, Error> {
         let genesis = self.genesis().await?;
         let admitted = |response: &ApiResponse| {
@@ -43,7 +44,7 @@ impl Client {
         self.first_response(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), admitted).await
     }
 
-    /// The last epoch that the endpoint at this position in the configuration has finalized; `None` if it does not tell.
+    /// Fetches the latest finalized epoch from the endpoint at this position. Returns `None` if the request fails.
     pub async fn finalized_epoch_at(&self, position: usize) -> Option<Epoch> {
         #[derive(Deserialize)]
         struct Checkpoints {
@@ -56,15 +57,15 @@ impl Client {
         reported.ok().map(|checkpoints| checkpoints.finalized.epoch)
     }
 
-    /// The configuration exactly as the beacon node sends it, because some validator clients compare every key.
+    /// Fetches the chain configuration exactly as the beacon node sends it, because some validator clients compare every key.
     pub(crate) async fn spec_json(&self) -> Result<Value, Error> {
         self.first_response(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), read::json).await
     }
 
-    /// The sync status of the first synced endpoint, or of any other if none is synced.
+    /// Fetches the sync status of the first synced endpoint, or of any endpoint if none is synced.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// No endpoint responds.
     pub async fn syncing(&self) -> Result<Syncing, Error> {
         let call = self.sync_status_call();
         match self.first_response(call.clone(), |response: &ApiResponse| self.read_synced(response)).await {
@@ -77,10 +78,10 @@ impl Client {
         }
     }
 
-    /// Name and version of the first endpoint's software.
+    /// Fetches the software name and version of the first endpoint that responds.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// No endpoint responds.
     pub async fn version(&self) -> Result<String, Error> {
         #[derive(Deserialize)]
         struct Entry {
@@ -90,20 +91,20 @@ impl Client {
         self.first_response(call, |response| read::data::<Entry>(response).map(|entry| entry.version)).await
     }
 
-    /// Peers of the first endpoint.
+    /// Fetches the peer count of the first endpoint that responds.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// No endpoint responds.
     pub async fn peer_count(&self) -> Result<PeerCount, Error> {
         self.first_response(self.get("node_peer_count", "/eth/v1/node/peer_count", Limits::SMALL), read::data)
             .await
     }
 
-    /// The block with this root; `None` when no endpoint knows it. A header for which `is_preferred` fails is returned
-    /// only if no other endpoint has better.
+    /// Fetches the header of the block with this root, or returns `None` if no endpoint has it. A header that fails `is_preferred` is
+    /// returned only if no other endpoint has a better one.
     ///
     /// # Errors
-    /// When an endpoint failed and none of the others knows the block.
+    /// An endpoint failed, and none of the others has the block.
     pub async fn block_header(
         &self,
         root: Root,
@@ -131,10 +132,11 @@ impl Client {
         }
     }
 
-    /// The block of this slot on the chain that the beacon nodes follow. `None` proves nothing; [`Client::block_at`] tells more.
+    /// Fetches the header of this slot's block on the beacon nodes' canonical chain. `None` does not prove that the slot is empty;
+    /// [`Client::block_at`] gives a more precise result.
     ///
     /// # Errors
-    /// When an endpoint failed and none of the others has a block there.
+    /// An endpoint failed, and none of the others has a block in that slot.
     pub async fn block_if_shown(&self, slot: Slot) -> Result<Option<BlockSummary>, Error> {
         let call = self.get("block_header", format!("/eth/v1/beacon/headers/{slot}"), Limits::HEADER);
         match self.first_response(call, summary).await {
@@ -143,20 +145,20 @@ impl Client {
         }
     }
 
-    /// The head of the chain. Endpoints that have the followed head are asked first.
+    /// Fetches the header of the chain's head block. Endpoints that have the head that this node follows are queried first.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// No endpoint responds.
     pub async fn head(&self) -> Result<BlockSummary, Error> {
         let call = self.get("block_header", "/eth/v1/beacon/headers/head", Limits::HEADER);
         self.first_response(Call { needs_head: true, ..call }, summary).await
     }
 
-    /// Root of the head block, from the first endpoint that has verified its head and is not syncing. Those that have the
-    /// followed head are asked first.
+    /// Fetches the head block's root from the first endpoint that has verified its head and is not syncing. Endpoints that have the head
+    /// that this node follows are queried first.
     ///
     /// # Errors
-    /// When no endpoint answers, or those that do are syncing or optimistic ([`Error::is_unverified`]).
+    /// No endpoint responds, or those that do are syncing or optimistic ([`Error::is_unverified`]).
     pub async fn head_root(&self) -> Result<Root, Error> {
         #[derive(Deserialize)]
         struct Entry {
@@ -175,7 +177,7 @@ impl Client {
         self.first_response(Call { needs_sync: true, ..self.head_root_call() }, verified).await
     }
 
-    /// The answer about the head's root exactly as the beacon node sends it.
+    /// Fetches the head block's root, and returns the JSON response exactly as the beacon node sends it.
     pub(crate) async fn head_root_json(&self) -> Result<Value, Error> {
         self.first_response(self.head_root_call(), read::json).await
     }
@@ -192,7 +194,7 @@ impl Client {
     }
 }
 
-/// Whether every endpoint answered that there is no such thing.
+/// Whether every queried endpoint returned 404 Not Found.
 pub(super) fn is_unknown(error: &Error) -> bool {
     let Error::Failed { failures, .. } = error else { return false };
     failures.iter().all(|failure| matches!(failure.problem, Problem::Status { code: 404, .. }))

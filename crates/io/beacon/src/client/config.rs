@@ -1,4 +1,4 @@
-//! How the beacon nodes are to be asked.
+//! The beacon client's configuration: endpoints, the expected chain, timeouts and retries.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,43 +6,44 @@ use std::time::Duration;
 use eth::{KnownChain, Version};
 use url::Url;
 
-/// The configuration of the client. `Debug` shows neither credentials nor header values.
+/// The beacon client's endpoints, timeouts and retry settings. `Debug` shows neither credentials nor header values.
 #[derive(Clone)]
 pub struct ClientConfig {
     /// The beacon nodes, the preferred one first. A URL may carry `user:password`.
     pub endpoints: Vec<Url>,
-    /// How many of the last endpoints are spares. These have a rate limit, and are asked only when the others have failed.
+    /// The number of endpoints at the end of the list that are spares. Spares have a rate limit, so they are queried only when the others
+    /// have failed.
     pub spares: usize,
     /// Headers sent with every request, for instance an API key.
     pub headers: Vec<(String, String)>,
-    /// Genesis fork version of the cluster's network. Endpoints of other networks are refused. `None`: the first
-    /// endpoint that answers determines the network.
+    /// The genesis fork version of the cluster's network. Endpoints on other networks are rejected. If `None`, the first endpoint to
+    /// respond determines the network.
     pub genesis_fork_version: Option<Version>,
-    /// What is known of the chain. Endpoints with other constants or other settled forks are refused.
+    /// The expected chain configuration, if known. Endpoints with different constants or different settled forks are rejected.
     pub chain: Option<KnownChain>,
-    /// The time that one endpoint has for a query.
+    /// The timeout for a query to one endpoint.
     pub timeout: Duration,
-    /// The time that one endpoint has to produce a block, which may include asking builders.
+    /// The timeout for one endpoint to produce a block, which may include querying builders.
     pub block_timeout: Duration,
-    /// The time that one endpoint has to accept a submission. For a block the wait lasts until its duty ends, and this
-    /// much longer. If an endpoint does not answer within this time, it gets the block a second time.
+    /// The timeout for one endpoint to accept a submission. For a block, the client waits until this long after the duty ends, and sends
+    /// the block a second time if an endpoint has not responded within this timeout.
     pub submit_timeout: Duration,
-    /// Whether a query goes on after its timeout, until its answer is useless. Otherwise the timeout cancels the query.
+    /// Whether a query keeps running after its timeout, until its response is no longer useful. Otherwise the timeout cancels the query.
     pub retries_queries: bool,
-    /// The same for a submission.
+    /// Whether a submission keeps running after its timeout, until it is no longer useful. Otherwise the timeout cancels the submission.
     pub retries_submissions: bool,
-    /// If an endpoint has not answered after this time, the next one is asked as well. For an endpoint that is usually quick the
-    /// time is shorter, down to a tenth.
+    /// If an endpoint has not responded after this delay, a hedged request goes to the next one. For an endpoint that is usually fast, the
+    /// delay is shorter, down to a tenth of this.
     pub hedge_delay: Duration,
-    /// How long after the first aggregate or contribution those of other endpoints are waited for.
+    /// How long to wait for the other endpoints' aggregates or sync contributions after the first one arrives.
     pub grace: Duration,
-    /// Longest wait for the head of a forwarded request's answer.
+    /// The timeout for the response headers of a forwarded request.
     pub forward_timeout: Duration,
-    /// An event stream or a forwarded answer counts as dead after this time without a byte.
+    /// An event stream or a forwarded response is considered dead after this long without data.
     pub idle_timeout: Duration,
-    /// First pause when no endpoint offers an event stream. It doubles up to [`ClientConfig::backoff_max`].
+    /// The initial backoff when no endpoint can provide an event stream. It doubles up to [`ClientConfig::backoff_max`].
     pub backoff: Duration,
-    /// Longest such pause.
+    /// The maximum backoff between attempts to open an event stream.
     pub backoff_max: Duration,
 }
 
@@ -80,8 +81,8 @@ impl fmt::Debug for ClientConfig {
     }
 }
 
-/// The endpoint without secrets, for logs and errors: no user, password or query, and no path, because some providers
-/// put access keys there.
+/// Formats an endpoint's URL without secrets, for logs and errors. It omits the user, password and query, and also the path, because some
+/// providers put access keys there.
 pub(crate) fn redacted(url: &Url) -> String {
     if !url.origin().is_tuple() {
         // `host:5052` and `user:password@host` are read as a scheme and a path.

@@ -1,4 +1,4 @@
-//! Duties of an epoch.
+//! Fetches an epoch's attester, proposer and sync committee duties.
 
 use eth::{AttesterDuty, Epoch, ProposerDuty, Root, SyncDuty, ValidatorIndex};
 use serde_json::value::RawValue;
@@ -11,11 +11,11 @@ use crate::api::Dependent;
 use crate::error::{EndpointFailure, Error, Problem};
 
 impl Client {
-    /// Attester duties of these validators in an epoch, with the root they depend on. Without validators no endpoint is
-    /// asked, because some refuse an empty list; the root is then zero.
+    /// Fetches these validators' attester duties for an epoch, with their dependent root. If `indices` is empty, no request is sent,
+    /// because some beacon nodes reject an empty list; the root is then zero.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// No endpoint responds.
     pub async fn attester_duties(
         &self,
         epoch: Epoch,
@@ -51,11 +51,11 @@ impl Client {
         Ok(all)
     }
 
-    /// All proposers of an epoch, with the root they depend on. That is the root of the attester duties, or the last
-    /// block before the epoch if the beacon node supports only version 1 of the endpoint.
+    /// Fetches all proposer duties of an epoch, with their dependent root. That root is the same as for the attester duties. If the beacon
+    /// node supports only v1 of the route, it is the last block before the epoch instead.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// No endpoint responds.
     pub async fn proposer_duties(&self, epoch: Epoch) -> Result<Dependent<Vec<ProposerDuty>>, Error> {
         let send = |version: &str| {
             let path = format!("/eth/{version}/validator/duties/proposer/{epoch}");
@@ -67,10 +67,10 @@ impl Client {
         }
     }
 
-    /// Positions of these validators in the sync committee of an epoch. Validators outside the committee are left out.
+    /// Fetches these validators' positions in an epoch's sync committee. Validators outside the committee are omitted.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// No endpoint responds.
     pub async fn sync_duties(
         &self,
         epoch: Epoch,
@@ -90,7 +90,7 @@ impl Client {
         Ok(parts.into_iter().flatten().collect())
     }
 
-    /// The complete JSON answer, including unknown fields, for the validator client.
+    /// Fetches a duties response as raw JSON, including unknown fields, to pass on to the validator client.
     pub(crate) async fn fetch_json(
         &self,
         name: &'static str,
@@ -105,7 +105,8 @@ impl Client {
     }
 }
 
-/// A beacon node that has stopped at an old block gives wrong duties without an error.
+/// Makes the call prefer endpoints that have the followed head. A beacon node that is stuck at an old block returns wrong duties without an
+/// error.
 fn at_head(call: Call) -> Call {
     Call { needs_head: true, ..call }
 }

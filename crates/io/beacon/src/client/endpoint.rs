@@ -1,4 +1,4 @@
-//! One beacon node: its address, its health, and single requests to it.
+//! Represents one beacon node: holds its address and health, and sends individual HTTP requests to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,25 +22,25 @@ use crate::api::CONSENSUS_VERSION;
 use crate::error::{EndpointFailure, Error, Problem};
 
 pub(crate) struct Endpoint {
-    /// Position in the configuration, 0 is the preferred one.
+    /// The endpoint's position in the configured list. Position 0 is the preferred endpoint.
     pub(crate) position: usize,
-    /// Contains credentials, which the HTTP client sends as a header. Must not be logged.
+    /// The endpoint's URL. It may contain credentials, which the HTTP client sends as a header, so it must not be logged.
     url: Url,
     name: String,
     headers: HeaderMap,
     http: reqwest::Client,
-    /// Does not decompress answers. For forwarding.
+    /// An HTTP client that does not decompress responses, for forwarding.
     raw: reqwest::Client,
     pub(super) health: Mutex<Health>,
     pub(super) warnings: Mutex<Warnings>,
     pub(super) latencies: Mutex<Latencies>,
-    /// Whether its chain was checked since it was last unreachable or different.
+    /// Whether the endpoint's chain has been verified since it was last unreachable or on a different chain.
     pub(super) verified: AtomicBool,
     /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
     pub(super) retrier: https::retries::Retrier,
     pub(super) gloas_routes: GloasRoutes,
-    /// The names of the requests that have last worked in their plainer form, and since when.
+    /// The kinds of request that last worked in their fallback form, with the time at which each one switched to it.
     plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,
 }
 
@@ -96,7 +96,7 @@ impl Endpoint {
         })
     }
 
-    /// The name in logs and errors.
+    /// Returns the endpoint's name for logs and errors.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
@@ -109,12 +109,12 @@ impl Endpoint {
         self.health.lock().recoveries()
     }
 
-    /// Whether its last request got no answer in time. Such an endpoint is not waited for when another one has answered.
+    /// Whether the endpoint's last request timed out. The client does not wait for such an endpoint once another one has responded.
     pub(crate) fn is_silent(&self) -> bool {
         self.health.lock().is_silent()
     }
 
-    /// Checks the network again before the next request, because another beacon node may answer at this address.
+    /// Makes the next request verify the endpoint's network again, because a different beacon node may now be at this address.
     pub(crate) fn forget_network(&self) {
         self.verified.store(false, Ordering::Release);
     }
@@ -123,12 +123,12 @@ impl Endpoint {
         EndpointFailure { endpoint: self.name.clone(), problem }
     }
 
-    /// Whether this kind of request has switched to its plainer form within this time.
+    /// Whether this kind of request switched to its fallback form less than `within` ago.
     pub(crate) fn takes_plainer_form(&self, request: &'static str, within: Duration) -> bool {
         self.plainer_forms.lock().get(request).is_some_and(|since| since.elapsed() < within)
     }
 
-    /// Notes in which form this kind of request has worked.
+    /// Records whether this kind of request worked in its fallback form or in its usual form.
     pub(crate) fn note_form(&self, request: &'static str, is_plainer: bool) {
         let mut plainer_forms = self.plainer_forms.lock();
         if is_plainer {
@@ -138,17 +138,17 @@ impl Endpoint {
         }
     }
 
-    /// Waits for the first DNS lookup of the endpoint's name. A proxy resolves names itself.
+    /// Waits for the first DNS lookup of the endpoint's host. Does nothing if a proxy is in use, because the proxy resolves names itself.
     pub(crate) async fn await_first_lookup(&self) {
         if !https::proxy::is_enabled() {
             Box::pin(https::dns::await_first_lookup(&self.url)).await;
         }
     }
 
-    /// Sends a request and reads the answer. The caller sets the time limit; the size limit is the call's.
+    /// Sends a request and reads the response, up to the call's size limit. The caller must apply the timeout.
     ///
-    /// Retries once if the connection breaks, because a beacon node may close a reused connection at any time. All requests may
-    /// safely arrive twice.
+    /// Retries once if the connection breaks, because a beacon node may close a reused connection at any time. All requests may safely
+    /// arrive twice.
     pub(crate) async fn send(&self, call: &Call) -> Result<ApiResponse, Problem> {
         match self.send_once(call).await {
             Err(Problem::Broke(_)) => self.send_once(call).await,
@@ -185,17 +185,18 @@ impl Endpoint {
         Ok(ApiResponse { status, headers, body: read_capped(response, call.limit).await? })
     }
 
-    /// A request whose answer is forwarded without decompression.
+    /// Builds a request whose response is not decompressed, so that it can be forwarded as is.
     pub(crate) fn raw_request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
         self.raw.request(method, self.address(path))
     }
 
-    /// The configured headers.
+    /// Returns the configured headers that are sent with every request.
     pub(crate) fn headers(&self) -> HeaderMap {
         self.headers.clone()
     }
 
-    /// Appends the path to the configured one. The caller has checked that it stays below it.
+    /// Builds a request URL by appending `path` to the endpoint's base URL. The caller must have checked that `path` cannot escape the base
+    /// path.
     fn address(&self, path: &str) -> Url {
         assert!(!leaves_base_path(path), "paths are checked before they come here");
         let (path, query) = path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
@@ -206,7 +207,7 @@ impl Endpoint {
     }
 }
 
-/// Whether a path (with or without query) could leave the configured URL's own path.
+/// Whether a request path, with or without a query, could escape the endpoint's base path, for example through `..`.
 pub(crate) fn leaves_base_path(path: &str) -> bool {
     let path = path.split('?').next().unwrap_or_default();
     let plain = path.to_ascii_lowercase().replace("%2e", ".");

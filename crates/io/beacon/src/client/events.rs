@@ -1,7 +1,8 @@
-//! The event stream of a named endpoint, or of the best one. It reconnects by itself, and leaves the best one when that is demoted.
+//! Subscribes to the event stream of a chosen endpoint, or of the best-ranked one. The stream reconnects automatically, and moves to
+//! another endpoint if the best one is demoted.
 //!
-//! An endpoint refuses the whole request if it does not know one of the topics. The client then finds out which topics
-//! it knows and subscribes to these.
+//! An endpoint rejects the whole subscription if it does not support one of the topics. The client then probes which topics it supports,
+//! and subscribes to those.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -26,30 +27,31 @@ use super::sse::{Event, Parser};
 use super::transport::{status_problem, transport_problem};
 use crate::error::{EndpointFailure, Problem};
 
-/// Most unsupported topics remembered per endpoint, because validator clients may request any topic.
+/// The maximum number of unsupported topics that are remembered per endpoint. The bound is needed because validator clients may request any
+/// topic.
 const LOGGED_TOPICS_MAX: usize = 64;
 
 /// An item of an [`Events`] stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EventItem {
-    /// The next events come from this endpoint.
+    /// A stream was opened, and the following events come from this endpoint.
     Connected {
         /// The endpoint, without credentials.
         endpoint: String,
     },
-    /// An event of the beacon node.
+    /// An event from the beacon node.
     Event {
-        /// Its topic.
+        /// The event's topic.
         name: String,
-        /// Its data, JSON not yet decoded.
+        /// The event's data, as unparsed JSON.
         data: String,
     },
-    /// An endpoint's stream broke or could not be opened. Events may be missing until the next `Connected`. A refusal
-    /// has already been logged.
+    /// An endpoint's stream broke or could not be opened. Events may be missing until the next `Connected`. If the endpoint rejected the
+    /// subscription, that has already been logged.
     Gap(EndpointFailure),
 }
 
-/// The endless event stream of one endpoint at a time. Dropping it closes the connection.
+/// An endless stream of beacon node events, read from one endpoint at a time. Dropping it closes the connection.
 pub struct Events(BoxStream<'static, EventItem>);
 
 impl Stream for Events {
@@ -61,8 +63,8 @@ impl Stream for Events {
 }
 
 impl Client {
-    /// Subscribes to `topics`. Reconnects to the next preferred endpoint at once, and with growing pauses when none
-    /// offers the stream.
+    /// Subscribes to `topics`. If the stream breaks, reconnects to the next preferred endpoint at once. If no endpoint provides the stream,
+    /// retries with exponential backoff.
     pub fn events(&self, topics: &[impl AsRef<str>]) -> Events {
         let listener = Listener {
             client: self.clone(),
@@ -95,7 +97,7 @@ struct Connection {
     since: Instant,
     bytes: BoxStream<'static, Result<Bytes, reqwest::Error>>,
     parser: Parser,
-    /// The most bytes of one event.
+    /// The maximum size of one event, in bytes.
     limit: usize,
     ready: VecDeque<Event>,
 }
@@ -137,9 +139,9 @@ impl Listener {
         }
     }
 
-    /// Handles a broken stream. If it lasted, all endpoints are tried again, this one last. If it broke at once, it
-    /// counts as a failed try, so that an endpoint that accepts and closes connections does not cause a busy loop. The
-    /// endpoint's health does not change: proxies close streams now and then, and a stalled chain has no events.
+    /// Handles a broken stream. If it had been up for a while, all endpoints are tried again, this one last. If it broke at once, it counts
+    /// as a failed attempt, so that an endpoint that accepts and closes connections does not cause a busy loop. The endpoint's health does
+    /// not change: proxies close streams now and then, and a stalled chain has no events.
     fn handle_broken_stream(&mut self, connection: &Connection, problem: Problem) -> EventItem {
         if connection.since.elapsed() > self.delay {
             self.delay = self.client.inner.config.backoff;
@@ -158,14 +160,14 @@ impl Listener {
                 return endpoint;
             }
             sleep(self.delay).await;
-            // The pause may have been raised by a `Retry-After`, and doubles from there.
+            // The backoff may have been raised by a `Retry-After`, and doubles from there.
             self.delay = Backoff::new(self.delay, self.client.inner.config.backoff_max).delay(1);
             self.to_try = VecDeque::from(self.client.order().preferred);
         }
     }
 }
 
-/// The result of the work, unless the endpoint is demoted first.
+/// Runs `work`, but cancels it with `Problem::Demoted` if the endpoint stops being a preferred one.
 async fn unless_demoted<T>(
     client: &Client,
     position: usize,
@@ -255,7 +257,7 @@ impl Endpoint {
     }
 }
 
-/// The topics that the endpoint accepts. Requests each of them separately.
+/// Returns the topics that the endpoint accepts, by subscribing to each one separately.
 async fn accepted_topics(client: &Client, endpoint: &Endpoint, topics: &[String]) -> Vec<String> {
     if topics.len() == 1 {
         return Vec::new();
@@ -264,8 +266,7 @@ async fn accepted_topics(client: &Client, endpoint: &Endpoint, topics: &[String]
         let response = request(client, endpoint, std::slice::from_ref(topic));
         match timeout(client.inner.config.timeout, response).await {
             Ok(Err(problem)) if problem.is_rejection() => None,
-            // A timeout counts as accepted, because some beacon nodes answer only with the first event. Refusals come
-            // at once.
+            // A timeout counts as accepted, because some beacon nodes do not respond until the first event. Rejections arrive at once.
             _ => Some(topic.clone()),
         }
     });
@@ -277,7 +278,7 @@ async fn subscribe(
     endpoint: &Endpoint,
     topics: &[String],
 ) -> Result<reqwest::Response, Problem> {
-    // Some beacon nodes answer only with the first event, which may take a slot.
+    // Some beacon nodes do not respond until the first event, which may take a slot.
     let limit = client.inner.config.idle_timeout;
     timeout(limit, request(client, endpoint, topics)).await.unwrap_or(Err(Problem::TimedOut(limit)))
 }

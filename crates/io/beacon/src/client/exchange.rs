@@ -1,7 +1,8 @@
-//! One request to one endpoint: its forms, and for how long it is waited for (docs/protocol/beacon-requests.md).
+//! Sends one request to one endpoint, and handles its fallback form and its deadline (docs/protocol/beacon-requests.md).
 //!
-//! Beacon nodes are slow together when the chain does not finalize. A request that is cancelled and repeated then never gets an answer,
-//! and adds to the load. So a *pursued* request goes on until its answer is useless. After its timeout it is only *overdue*.
+//! When the chain does not finalize, all beacon nodes tend to be slow at once. A request that is cancelled and resent would then never get
+//! a response, and would add to the load. So a request with `is_retried` keeps running until its response is no longer useful. After its
+//! timeout, it is merely *overdue*.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -14,12 +15,13 @@ use super::endpoint::Endpoint;
 use crate::error::Problem;
 
 impl Client {
-    /// The same client, for requests whose answers become useless at this moment. Without one, an answer is of use for a slot.
+    /// Returns a clone of this client for requests whose responses become useless at `deadline`. Without a deadline, a response stays
+    /// useful for one slot.
     pub fn until(&self, deadline: Instant) -> Client {
         Client { deadline: Some(deadline), ..self.clone() }
     }
 
-    /// After this time from now the request is cancelled.
+    /// Returns how long the request may run, from now, before it is cancelled.
     pub(super) fn time_limit(&self, call: &Call) -> Duration {
         if !call.is_retried {
             return call.timeout;
@@ -33,14 +35,15 @@ impl Client {
         Duration::from_millis(left_ms).max(call.timeout)
     }
 
-    /// Whether the request would go on after its timeout.
+    /// Whether the request would keep running after its timeout.
     pub(super) fn outlasts_timeout(&self, call: &Call) -> bool {
         self.time_limit(call) > call.timeout
     }
 
-    /// Sends the request to one endpoint of the right network, and reads the answer.
+    /// Sends the request to one endpoint, after verifying its network, and decodes the response.
     ///
-    /// Of two forms, the one that has worked last comes first. The other follows a failure, because the beacon node may be updated.
+    /// If the request has a fallback form, the form that worked last is tried first. The other is tried after a failure, because the beacon
+    /// node may have been updated.
     pub(crate) async fn exchange<T>(
         &self,
         endpoint: &Endpoint,
@@ -62,7 +65,7 @@ impl Client {
         Ok(value)
     }
 
-    /// Sends the request once, in its own form, and cancels it after this time.
+    /// Sends the request once, without trying its fallback form, and cancels it after `limit`.
     pub(crate) async fn exchange_within<T>(
         &self,
         limit: Duration,
@@ -106,7 +109,8 @@ impl Client {
         timeout(limit, self.send(endpoint, call)).await.unwrap_or(Err(Problem::TimedOut(limit)))
     }
 
-    /// The future is boxed because it is large, and its callers would hold several copies.
+    /// Verifies the endpoint's network, and sends the request. The future is boxed because it is large, and its callers would hold several
+    /// copies.
     async fn send(&self, endpoint: &Endpoint, call: &Call) -> Result<ApiResponse, Problem> {
         Box::pin(async {
             endpoint.verify(&self.inner).await?;

@@ -10,20 +10,21 @@ use crate::error::{EndpointFailure, Error, Problem};
 const POOL: &str = "/eth/v1/beacon/pool/voluntary_exits";
 
 impl Client {
-    /// Submits an exit to all endpoints. If the validator is already exiting, or an exit of it waits for a block, this counts as success.
+    /// Submits a voluntary exit to all endpoints. It also counts as success if the validator is already exiting, or already has an exit in
+    /// the pool.
     ///
     /// # Errors
-    /// When no endpoint accepts it.
+    /// No endpoint accepts the exit.
     pub async fn submit_exit(&self, exit: &SignedVoluntaryExit) -> Result<(), Error> {
         let result = self.post_exit(exit).await;
         let Err(Error::Failed { failures, .. }) = &result else { return result };
 
-        // Known words only save the questions to the chain.
+        // Recognising the error message is only a shortcut that saves the queries below.
         if failures.iter().any(says_exited) {
             return Ok(());
         }
 
-        // The pool is asked first, because an exit moves from there into the state.
+        // Query the pool first, because an exit moves from there into the state.
         let validator = exit.message.validator_index;
         let may_be_repeated = failures.iter().any(|failure| failure.problem.may_be_duplicate());
         if may_be_repeated && (self.has_pooled_exit(validator).await || self.is_leaving(validator).await) {
@@ -32,10 +33,11 @@ impl Client {
         result
     }
 
-    /// Submits an exit, and takes the answer as it is. This serves for a partial exit, which goes to a node's validator API.
+    /// Submits an exit and returns the result as is, without checking whether the validator is already exiting. This is used for a partial
+    /// exit, which goes to a node's validator API.
     ///
     /// # Errors
-    /// When no endpoint accepts it.
+    /// No endpoint accepts the exit.
     pub async fn post_exit(&self, exit: &SignedVoluntaryExit) -> Result<(), Error> {
         let call =
             Call::submit(&self.inner.config, "submit_voluntary_exit", POOL, MediaType::Json, json_body(exit));

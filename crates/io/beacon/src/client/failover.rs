@@ -1,6 +1,7 @@
-//! Queries to the endpoints by their ranks. The best one is asked first and the next one when it fails or is slow, and the first good
-//! answer wins. Aggregates are requested from all preferred endpoints at once. For the choice of the next endpoint, an overdue request
-//! counts as failed. Its answer still wins if it comes first.
+//! Sends a query to the endpoints in rank order, with failover and hedging. The best endpoint is queried first, and the next one if it
+//! fails or is slow. The first good response wins. Aggregates are requested from all preferred endpoints at once.
+//!
+//! When choosing the next endpoint, a request that is past its timeout counts as failed, but its response still wins if it arrives first.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -24,30 +25,30 @@ use super::reporting::now_s;
 use crate::api::Syncing;
 use crate::error::{EndpointFailure, Error, Problem};
 
-/// So many slots in a row may lack a block, and the head before them still counts as current.
+/// A head that is at most this many slots old still counts as current, because that many consecutive slots may be empty.
 const EMPTY_SLOTS: u64 = 4;
 
-/// At most so many endpoints work on a heavy request at a time.
+/// The maximum number of endpoints that work on one expensive request at the same time.
 const HEAVY_AT_ONCE: usize = 2;
 
-/// The position of the endpoint whose answer is used, with that answer; or the problems of all that were asked.
+/// The result of querying several endpoints: the winning endpoint's position and response, or the failure of each queried endpoint.
 type Outcome<T> = Result<(usize, T), Vec<EndpointFailure>>;
 
 impl Client {
-    /// The same client, which notes for [`source`](Client::source) the endpoint that answers.
+    /// Returns a clone of this client that records which endpoint's response it uses. Read the result with [`source`](Client::source).
     pub fn noting_source(&self) -> Client {
         Client { source: Some(Arc::default()), ..self.clone() }
     }
 
-    /// The position of the endpoint whose answer was the first to be used since [`noting_source`](Client::noting_source).
+    /// Returns the position of the first endpoint whose response was used since [`noting_source`](Client::noting_source) was called.
     pub fn source(&self) -> Option<u8> {
         self.source.as_ref()?.get().map(|position| u8::try_from(*position).unwrap_or(u8::MAX))
     }
 
-    /// Returns the first valid answer of an endpoint.
+    /// Queries the endpoints with failover, and returns the first valid response.
     ///
     /// # Errors
-    /// [`Error::Failed`] with the problem of each endpoint that was asked.
+    /// [`Error::Failed`] with the problem of each queried endpoint.
     pub(crate) async fn first_response<T: Send>(
         &self,
         call: Call,
@@ -59,10 +60,11 @@ impl Client {
         self.finish_request(outcome, &call, started)
     }
 
-    /// Returns the answer that is worth most among those that come within the grace time after the first.
+    /// Queries all preferred endpoints at once, and returns the response that `worth` scores highest. After the first valid response, the
+    /// others have only the grace period to arrive.
     ///
     /// # Errors
-    /// [`Error::Failed`] with the problem of each endpoint that was asked.
+    /// [`Error::Failed`] with the problem of each queried endpoint.
     pub(crate) async fn best_response<T: Send>(
         &self,
         call: Call,
@@ -133,8 +135,8 @@ impl Client {
         Ok(value)
     }
 
-    /// Asks the preferred endpoints. Then it turns to the reserve, one endpoint after the other, as long as all that were asked are
-    /// overdue or have failed by their own fault.
+    /// Races the preferred endpoints, and returns the first valid response. Then tries the reserve endpoints one at a time, as long as
+    /// every queried endpoint is overdue or is itself at fault.
     async fn race_endpoints<T: Send>(
         &self,
         order: Order,
@@ -155,7 +157,7 @@ impl Client {
                 }
                 waiting.extend(reserve.pop_front());
             }
-            // Beside an endpoint with the followed head, another one is asked only once it has announced that head too.
+            // While an endpoint with the followed head is in flight, hedge only to endpoints that have announced that head too.
             let needs_head = call.needs_head && in_flight.iter().any(|one| self.has_head(&one.endpoint));
             if needs_head {
                 waiting.make_contiguous().sort_by_cached_key(|endpoint| !self.has_head(endpoint));
@@ -215,7 +217,7 @@ impl Client {
     ) -> Result<T, Problem> {
         let mut result = self.exchange(endpoint, call, read).await;
         if call.needs_sync && result.is_ok() && !self.is_known_in_sync(endpoint) {
-            // A syncing beacon node may have answered from an old state, so its answer does not count.
+            // A syncing beacon node may have responded from an old state, so discard its response.
             let status = self.sync_status(endpoint).await;
             if let Ok(status) = status
                 && let Some(problem) = sync_problem(&status)
@@ -227,16 +229,17 @@ impl Client {
         result
     }
 
-    /// False also for an endpoint that nobody polls, unless it is the first.
+    /// Whether the endpoint is known to be healthy and synced. Returns false for an endpoint that is not being polled, unless it is the
+    /// first configured one.
     fn is_known_in_sync(&self, endpoint: &Endpoint) -> bool {
         let is_polled = self.is_watched() && !self.is_idle(endpoint.position);
         endpoint.state() == State::Healthy && (is_polled || endpoint.position == 0)
     }
 
-    /// The sync status of the endpoint at this position, whatever it says.
+    /// Fetches the sync status of the endpoint at this position, and returns it even if the endpoint is not synced.
     ///
     /// # Errors
-    /// When the endpoint does not answer.
+    /// The endpoint does not respond.
     pub async fn syncing_at(&self, position: usize) -> Result<Syncing, Error> {
         let endpoint = &self.inner.endpoints[position];
         let call = self.sync_status_call();
@@ -259,8 +262,8 @@ impl Client {
         status
     }
 
-    /// Decodes a sync status. Grandine says that it syncs, at a distance of 0, while it only loads old blocks. A beacon node that has
-    /// not found its peers yet may say the same, so this machine's clock has to confirm the head.
+    /// Decodes a sync status. Grandine reports that it is syncing, at distance 0, while it is only backfilling old blocks. A beacon node
+    /// without peers may report the same, so this counts as synced only if the head is current by the local clock.
     pub(super) fn read_sync_status(&self, response: &ApiResponse) -> Result<Syncing, Problem> {
         let mut status: Syncing = read::data(response)?;
         let followed = self.inner.followed.read();
@@ -272,7 +275,7 @@ impl Client {
         Ok(status)
     }
 
-    /// Decodes a sync status. An endpoint that is not synced counts as failed, so that the next one is asked.
+    /// Decodes a sync status. An endpoint that is not synced counts as failed, so that the next one is queried.
     pub(super) fn read_synced(&self, response: &ApiResponse) -> Result<Syncing, Problem> {
         let status = self.read_sync_status(response)?;
         sync_problem(&status).map_or(Ok(status), Err)
@@ -283,13 +286,14 @@ impl Client {
     }
 }
 
-/// An endpoint whose request runs, and is not overdue.
+/// An endpoint whose request is still running and has not exceeded its timeout.
 struct InFlight {
     endpoint: Arc<Endpoint>,
     overdue_at: Instant,
 }
 
-/// The outcome of the preferred endpoints, or that of the reserve if they fail by their own fault or are overdue.
+/// Awaits the preferred endpoints' outcome. Falls back to the reserve endpoints if the preferred ones are overdue, or fail and are
+/// themselves at fault.
 async fn or_reserve<T>(
     preferred: impl Future<Output = Outcome<T>>,
     overdue_after: Option<Duration>,
@@ -321,7 +325,8 @@ fn are_own_faults(failures: &[EndpointFailure]) -> bool {
     failures.iter().all(|failure| failure.problem.is_own_fault())
 }
 
-/// Records the time of the winning answer. The endpoints that were asked earlier would have taken at least as long.
+/// Records the winning response's latency. Endpoints that were queried earlier get the same sample, because they would have taken at least
+/// as long.
 fn record_latency(winner: &Endpoint, in_flight: &[InFlight], call: &Call, took: Duration) {
     let place = in_flight.iter().position(|one| one.endpoint.position == winner.position);
     for earlier in &in_flight[..place.unwrap_or(0)] {
@@ -330,8 +335,8 @@ fn record_latency(winner: &Endpoint, in_flight: &[InFlight], call: &Call, took: 
     winner.latencies.lock().record(call.name, took);
 }
 
-/// Whether the next waiting endpoint may be asked in addition to `in_flight`. An endpoint that is behind would quickly return an old answer,
-/// so it is asked only when all synced ones have failed.
+/// Whether the next waiting endpoint may be queried in addition to `in_flight`. An endpoint that is behind would quickly return stale data,
+/// so it is queried only when all synced ones have failed.
 fn can_hedge(waiting: &VecDeque<Arc<Endpoint>>, in_flight: &[InFlight], call: &Call) -> bool {
     let is_behind = |endpoint: &Endpoint| endpoint.state() == State::Syncing;
     waiting

@@ -1,5 +1,5 @@
-//! The heads that the endpoints have announced, and the one that the caller follows. With several endpoints validator clients get the
-//! events of that head alone, and queries about the head go to the endpoints that have it.
+//! Tracks the heads that the endpoints have announced, and the one that the caller has chosen to follow. With several endpoints, validator
+//! clients get only that head's events, and queries about the head go to the endpoints that have it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -16,15 +16,16 @@ use super::events::EventItem;
 use super::ranking::Order;
 use crate::api::HeadEvent;
 
-/// How many head events of an endpoint are kept for the caller's decision, and how many may wait for a validator client.
+/// The number of head events that are kept per endpoint while the caller chooses a head. Also the capacity of a validator client's event
+/// queue.
 const KEPT_EVENTS: usize = 32;
 
-/// A block, and whether it is optimistic.
+/// A head block's root, and whether the block is optimistic.
 type Head = (Root, bool);
 
-/// The head events of all endpoints.
+/// The recent head events of all endpoints, and the head that is being followed.
 pub(crate) struct Heads {
-    /// By endpoint, the latest first.
+    /// Each endpoint's recent head events, newest first.
     announced: Vec<VecDeque<Announcement>>,
     followed: Option<Followed>,
     listeners: broadcast::Sender<(String, String)>,
@@ -42,7 +43,7 @@ struct Followed {
     /// The endpoint whose announcement is followed.
     source: usize,
     since: Instant,
-    /// By topic, whose event validator clients have got for it, and its data.
+    /// For each topic, the event that was forwarded to validator clients for this head: its endpoint's position, and its data.
     sent: BTreeMap<String, (usize, String)>,
 }
 
@@ -55,15 +56,18 @@ impl Heads {
         }
     }
 
-    /// Whether the endpoint's latest head is the followed one. `None` if one of the two is not known.
+    /// Whether the endpoint's latest head is the one that this node follows. `None` if either head is unknown.
     fn is_followed_at(&self, position: usize) -> Option<bool> {
         Some(self.announced[position].front()?.head.0 == self.followed.as_ref()?.head.0)
     }
 }
 
 impl Followed {
-    /// Passes on the first event of each topic for this head. Any endpoint's will do, since the source may lack a topic. With
-    /// `may_update` a changed event of that endpoint or the source passes too: from Gloas on the head is announced again with its payload.
+    /// Forwards the first event of each topic for the followed head to validator clients. It may come from any endpoint, since the source
+    /// may not support the topic.
+    ///
+    /// With `may_update`, a changed event from the same endpoint or from the source is forwarded too. From Gloas on, a head is announced
+    /// again with its payload.
     fn offer(
         &mut self,
         event: &Announcement,
@@ -82,7 +86,7 @@ impl Followed {
 }
 
 impl Client {
-    /// Notes a head event of the endpoint at this position: its topic, its data, and what that says.
+    /// Records a head event from the endpoint at this position. `data` is the raw event data, and `head` is its parsed form.
     pub fn note_head(&self, position: usize, topic: String, data: String, head: &HeadEvent) {
         let event = Announcement { position, head: (head.block, head.execution_optimistic), topic, data };
         let Heads { announced, followed, listeners } = &mut *self.inner.heads.lock();
@@ -93,7 +97,7 @@ impl Client {
         announced[position].truncate(KEPT_EVENTS);
     }
 
-    /// Follows a head that the endpoint at this position has announced.
+    /// Starts following a head that the endpoint at position `source` has announced, and forwards that head's events to validator clients.
     pub fn follow_head(&self, source: usize, block: Root, is_optimistic: bool) {
         let Heads { announced, followed, listeners } = &mut *self.inner.heads.lock();
         let head = (block, is_optimistic);
@@ -104,7 +108,7 @@ impl Client {
         }
     }
 
-    /// The events of followed heads with these topics, from now on. A slow reader loses the oldest ones.
+    /// Subscribes to future events with these topics for the heads that this node follows. A slow reader loses the oldest events.
     pub(crate) fn followed_heads(&self, topics: Vec<String>) -> BoxStream<'static, EventItem> {
         let events = self.inner.heads.lock().listeners.subscribe();
         let next = |(mut events, topics): (broadcast::Receiver<(String, String)>, Vec<String>)| async move {
@@ -121,13 +125,13 @@ impl Client {
         unfold((events, topics), next).boxed()
     }
 
-    /// Whether the endpoint has announced another head than the followed one.
+    /// Whether the endpoint's latest announced head differs from the one that this node follows.
     pub(super) fn lacks_head(&self, position: usize) -> bool {
         self.inner.heads.lock().is_followed_at(position) == Some(false)
     }
 
-    /// Whether the endpoint answers and has the followed head. That holds for a slot, because an endpoint whose events do not arrive
-    /// may have a newer head by then.
+    /// Whether the endpoint is responsive and has the head that this node follows. This expires one slot after the head was chosen, because
+    /// an endpoint whose events are not arriving may have a newer head by then.
     pub(super) fn has_head(&self, endpoint: &Endpoint) -> bool {
         let slot = self.slot_duration();
         let is_silent = endpoint.is_silent();
@@ -136,7 +140,7 @@ impl Client {
         is_fresh && !is_silent && heads.is_followed_at(endpoint.position) == Some(true)
     }
 
-    /// The order in which those of the reserve that have the followed head are preferred too.
+    /// Returns the order in which to query the endpoints, with those that have the followed head first, even if they are reserve endpoints.
     pub(super) fn order_by_head(&self) -> Order {
         let Order { mut preferred, reserve } = self.order();
         let (with_head, reserve): (Vec<_>, Vec<_>) =

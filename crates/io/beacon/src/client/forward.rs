@@ -27,17 +27,17 @@ pub(crate) enum ForwardBody {
     Stream(ByteStream),
 }
 
-/// The answer to a forwarded request.
+/// A beacon node's response to a forwarded request.
 pub(crate) struct Forwarded {
-    /// The beacon node's status.
+    /// The HTTP status of the beacon node's response.
     pub(crate) status: StatusCode,
-    /// Its headers, those about the connection removed.
+    /// The response headers, without the hop-by-hop ones.
     pub(crate) headers: HeaderMap,
-    /// Its body, not decompressed.
+    /// The response body, not decompressed.
     pub(crate) body: ByteStream,
 }
 
-/// Headers of a single connection, which must not be forwarded (RFC 9110 7.6.1).
+/// The hop-by-hop headers, which apply to a single connection and must not be forwarded (RFC 9110 7.6.1).
 const HOP_BY_HOP: [&str; 9] = [
     "connection",
     "keep-alive",
@@ -51,12 +51,12 @@ const HOP_BY_HOP: [&str; 9] = [
 ];
 
 impl Client {
-    /// Forwards a request to the healthiest endpoint. If it fails or answers 5xx, the next one is tried, unless the
-    /// body is a stream. If all answer 5xx, the first of these answers is returned. Credentials in `headers` are for
-    /// this node and are not forwarded; those of the endpoint are added.
+    /// Forwards a request to the healthiest endpoint. If that fails or returns a 5xx status other than 501, the next one is tried, unless
+    /// the body is a stream. If all return 5xx, the first of those responses is returned. Credentials in `headers` are meant for this node,
+    /// so they are replaced with the endpoint's.
     ///
     /// # Errors
-    /// When no endpoint answers, or the path has dot segments.
+    /// No endpoint responds, or the path has dot segments.
     pub(crate) async fn forward(
         &self,
         method: Method,
@@ -146,7 +146,7 @@ impl Client {
     }
 }
 
-/// Streams the bytes, with an error if the next ones do not arrive within `idle`.
+/// Wraps a byte stream so that it yields an error if the next chunk does not arrive within `idle`.
 fn alive(bytes: BoxStream<'static, reqwest::Result<Bytes>>, idle: Duration) -> ByteStream {
     let next = move |mut bytes: BoxStream<'static, reqwest::Result<Bytes>>| async move {
         let chunk = match timeout(idle, bytes.next()).await {
@@ -158,7 +158,7 @@ fn alive(bytes: BoxStream<'static, reqwest::Result<Bytes>>, idle: Duration) -> B
     unfold(bytes, next).boxed()
 }
 
-/// The headers of a request that are forwarded to the beacon node.
+/// Removes the request headers that must not be forwarded to the beacon node.
 fn end_to_end(headers: HeaderMap) -> HeaderMap {
     let mut headers = connection_removed(headers);
     for name in [HOST, AUTHORIZATION, CONTENT_LENGTH, EXPECT] {
@@ -167,7 +167,7 @@ fn end_to_end(headers: HeaderMap) -> HeaderMap {
     headers
 }
 
-/// Removes the headers of the connection, including those that `Connection` names.
+/// Removes the hop-by-hop headers, including those listed in the `Connection` header.
 fn connection_removed(mut headers: HeaderMap) -> HeaderMap {
     let named = headers.get_all(CONNECTION).iter().filter_map(|value| value.to_str().ok());
     let named: Vec<HeaderName> =

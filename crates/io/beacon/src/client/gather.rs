@@ -1,4 +1,4 @@
-//! Waits for the answers of several endpoints, and no longer for the slow ones than they are worth.
+//! Collects the responses of several endpoints, without waiting longer than necessary for the slow ones.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, timeout_at};
 
-/// Runs the requests at once, and returns their answers in the same order. After each answer `timeout` may say how much longer the
-/// others are waited for. Those that have not ended by the earliest such time are dropped.
+/// Runs the requests concurrently, and returns their responses in request order. After each response, `timeout` may return how much longer
+/// to wait for the rest. Requests that have not finished by the earliest such deadline are dropped, and yield `None`.
 pub(super) async fn gather<T>(
     requests: Vec<impl Future<Output = T>>,
     timeout: impl Fn(&[Option<T>]) -> Option<Duration>,

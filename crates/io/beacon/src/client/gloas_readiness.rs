@@ -1,5 +1,5 @@
-//! Asks single endpoints for evidence of the readiness for Gloas. No duty waits for these requests, so they are not pursued, and do not
-//! count for an endpoint's health. Positions are those of [`Client::endpoints`].
+//! Probes individual endpoints for Gloas readiness. No duty waits for these requests, so they are cancelled at their timeout, and do not
+//! affect an endpoint's health. Positions are indices into [`Client::endpoints`].
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,16 +18,17 @@ use super::{Client, read};
 use crate::api::MediaType;
 use crate::error::Problem;
 
-/// Longest wait for an answer.
+/// The timeout for each readiness probe.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Longest list of builders. It has room for about 2,000, in case a beacon node ignores the filter.
+/// The maximum size of a builder list response. It fits about 2,000 builders, in case a beacon node ignores the filter.
 const BUILDERS_BYTES: usize = 1 << 20;
 
-/// No beacon node has this route. It resembles the real one, so that a proxy treats both alike.
+/// A route that no beacon node has, used to see how an endpoint responds to unknown routes. It resembles the real route, so that a proxy
+/// treats both alike.
 const UNKNOWN_ROUTE: &str = "/eth/v1/validator/unknown_route/proposer_preferences";
 
-/// How an endpoint has responded to an empty list.
+/// How an endpoint responded when a route was probed with an empty list.
 enum Probed {
     Accepted,
     Rejected,
@@ -46,30 +47,30 @@ struct RegisteredBuilder {
 }
 
 impl Client {
-    /// The configuration that an endpoint reports, also if that differs from the chain's.
+    /// Fetches the chain configuration that an endpoint reports, even if it differs from the cluster's chain.
     ///
     /// # Errors
-    /// The endpoint does not tell.
+    /// The endpoint does not return a valid configuration.
     pub async fn reported_spec_at(&self, position: usize) -> Result<Spec, Problem> {
         let request = self.inner.endpoints[position].reported_spec(&self.inner);
         timeout(TIMEOUT, request).await.unwrap_or(Err(Problem::TimedOut(TIMEOUT)))
     }
 
-    /// The routes of Gloas that an endpoint did not know at their latest requests.
+    /// Returns the Gloas routes that were missing on this endpoint when they were last requested.
     pub fn missing_gloas_routes(&self, position: usize) -> BTreeSet<&'static str> {
         self.inner.endpoints[position].gloas_routes.missing()
     }
 
-    /// Whether an endpoint has accepted real proposer preferences.
+    /// Whether the endpoint has accepted real proposer preferences, as opposed to a probe's empty list.
     pub fn has_accepted_preferences(&self, position: usize) -> bool {
         self.inner.endpoints[position].gloas_routes.has_accepted(PREFERENCES)
     }
 
-    /// Brings [`Client::missing_gloas_routes`] up to date. It posts an empty list to each of them, and to the route for proposer
-    /// preferences. No beacon node builds or publishes anything for an empty list. Returns whether the route for preferences is proven.
+    /// Refreshes [`Client::missing_gloas_routes`] by posting an empty list to each missing route, and to the proposer preferences route. No
+    /// beacon node builds or publishes anything for an empty list. Returns whether the preferences route is proven to exist.
     ///
     /// # Errors
-    /// The endpoint fails, or gives no usable answer.
+    /// The endpoint fails, or returns an unusable response.
     pub async fn test_gloas_routes(&self, position: usize) -> Result<bool, Problem> {
         for route in self.missing_gloas_routes(position).into_iter().filter(|route| *route != PREFERENCES) {
             let path = if route == BLOCKS { format!("{route}0") } else { route.to_owned() };
@@ -83,14 +84,15 @@ impl Client {
         match probed? {
             Probed::Accepted => Ok(true),
             Probed::NoRoute => Ok(false),
-            // Prysm rejects an empty list with the status that Lighthouse gives for an unknown route. Prysm tells the two apart.
+            // Prysm rejects an empty list with the same status that Lighthouse returns for an unknown route. But Prysm uses a different
+            // status for unknown routes, so probe one.
             Probed::Rejected => {
                 Ok(matches!(self.probe(position, UNKNOWN_ROUTE.to_owned()).await, Ok(Probed::NoRoute)))
             }
         }
     }
 
-    /// Posts an empty list.
+    /// Probes whether the endpoint has a route by posting an empty list to it.
     async fn probe(&self, position: usize, path: String) -> Result<Probed, Problem> {
         let call = Call::submit(&self.inner.config, PROBE, path, MediaType::Json, Bytes::from_static(b"[]"));
         let endpoint = &self.inner.endpoints[position];
@@ -102,11 +104,11 @@ impl Client {
         }
     }
 
-    /// Those of the keys that are builders in an endpoint's head state, and have not exited. `None` if the endpoint lacks this route,
-    /// which no duty needs.
+    /// Returns the subset of `keys` that are builders in an endpoint's head state and have not exited. Returns `None` if the endpoint does
+    /// not support this route, which no duty needs.
     ///
     /// # Errors
-    /// The endpoint does not tell, as before Gloas.
+    /// The endpoint cannot list its builders, as is the case before Gloas.
     pub async fn registered_builders_at(
         &self,
         position: usize,
@@ -139,13 +141,13 @@ impl Client {
         Ok(Some(registered))
     }
 
-    /// The addresses of the builders whose bids the endpoints have taken for the latest blocks that they built.
+    /// Returns the URLs of the builders whose bids the endpoints chose for their most recently produced blocks.
     pub fn chosen_builders(&self) -> BTreeSet<String> {
         self.inner.builders.lock().iter().map(|chosen| chosen.url.clone()).collect()
     }
 }
 
-/// Some proxies answer every path with status 200 and a page.
+/// Fails unless the response body is empty or JSON. Some proxies respond to every path with status 200 and a web page.
 fn empty_or_json(response: &ApiResponse) -> Result<(), Problem> {
     if response.body.trim_ascii().is_empty() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Remembers which routes of Gloas an endpoint has turned out to have or to lack.
+//! Tracks which Gloas API routes an endpoint has been seen to support or to be missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,10 +8,10 @@ use reqwest::{Method, StatusCode};
 use super::call::Call;
 
 pub(super) const PREFERENCES: &str = "/eth/v1/validator/proposer_preferences";
-/// A slot follows this path.
+/// The path prefix for producing a Gloas block. The slot number is appended to it.
 pub(super) const BLOCKS: &str = "/eth/v4/validator/blocks/";
 
-/// How the paths begin to which a node has to post under Gloas.
+/// The path prefixes of the routes that a node must post to from Gloas on.
 const ROUTES: [&str; 4] = [
     PREFERENCES,
     BLOCKS,
@@ -22,7 +22,7 @@ const ROUTES: [&str; 4] = [
 /// The name of the requests that only probe a route.
 pub(super) const PROBE: &str = "gloas_routes";
 
-/// What an endpoint's responses have shown about each route.
+/// Tracks whether an endpoint supports each Gloas route, based on its responses.
 #[derive(Default)]
 pub(super) struct GloasRoutes(Mutex<BTreeMap<&'static str, Evidence>>);
 
@@ -30,12 +30,12 @@ pub(super) struct GloasRoutes(Mutex<BTreeMap<&'static str, Evidence>>);
 enum Evidence {
     /// The latest request showed that the route does not exist.
     Missing,
-    /// The endpoint has accepted a real message there.
+    /// The endpoint has accepted a real message, not just a probe, on this route.
     Accepted,
 }
 
 impl GloasRoutes {
-    /// Takes the status with which the endpoint has answered any request.
+    /// Updates what is known about a route from a response's status. Requests other than POSTs to Gloas routes are ignored.
     pub(super) fn note(&self, call: &Call, status: StatusCode) {
         if call.method != Method::POST {
             return;
@@ -69,12 +69,13 @@ impl GloasRoutes {
     }
 }
 
-/// Whether the status shows that a server lacks the request's route.
+/// Whether the HTTP status means that the server does not have the requested route.
 pub(super) fn lacks_route(status: u16) -> bool {
     matches!(status, 404 | 405 | 501)
 }
 
-/// Whether the status finds fault with the request. Lighthouse answers so also for a route that it lacks.
+/// Whether the HTTP status means that the request's content was rejected. Lighthouse also returns such a status for a route that it does
+/// not have.
 pub(super) fn refuses_content(status: u16) -> bool {
     matches!(status, 400 | 415 | 422)
 }

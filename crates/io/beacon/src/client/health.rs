@@ -1,4 +1,4 @@
-//! What the latest requests have shown of an endpoint, and what the log has been told of it.
+//! Tracks an endpoint's health from its latest requests, and which warnings have been logged about it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -8,15 +8,15 @@ use crate::error::Problem;
 /// An endpoint's health. It only affects the order among endpoints of equal rank.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
-    /// Why its last request has failed, if that was its own fault.
+    /// Why the endpoint's last request failed, if the endpoint was at fault.
     failure: Option<Problem>,
-    /// What its latest sync status has admitted.
+    /// The problem that the endpoint's latest sync status reported, if any.
     pub(crate) behind: Option<Problem>,
-    /// Its latest problem, also if it has answered since.
+    /// The endpoint's latest problem and when it occurred, kept even if the endpoint has responded since.
     latest: Option<(Instant, Problem)>,
     last_response_at: Option<Instant>,
     may_have_restarted: bool,
-    /// How often it has returned from a failure in which it may have restarted.
+    /// How many times the endpoint has recovered from a failure during which it may have restarted.
     recoveries: u64,
 }
 
@@ -42,7 +42,7 @@ impl Health {
         self.recoveries
     }
 
-    /// Whether its last request got no answer in time.
+    /// Whether the endpoint's last request timed out.
     pub(crate) fn is_silent(&self) -> bool {
         matches!(self.failure, Some(Problem::TimedOut(_)))
     }
@@ -51,8 +51,8 @@ impl Health {
         self.last_response_at.is_some_and(|at| at > moment)
     }
 
-    /// Notes that a request has run for `timeout` and goes on. That is no sign of a restart, after which a slow endpoint would get all
-    /// subscriptions again.
+    /// Records that a request has exceeded `timeout` and is still running. This does not count as a possible restart, because a slow
+    /// endpoint would then be sent all subscriptions again.
     pub(crate) fn note_overdue(&mut self, started: Instant, timeout: Duration) {
         self.latest = Some((started + timeout, Problem::TimedOut(timeout)));
         if !self.has_responded_since(started) {
@@ -60,14 +60,14 @@ impl Health {
         }
     }
 
-    /// What it admits, or else its latest problem if that is no older than `age_max`.
+    /// Returns the problem in the endpoint's sync status, or else its latest problem if that is no older than `age_max`.
     pub(crate) fn problem(&self, now: Instant, age_max: Duration) -> Option<Problem> {
         let recent = self.latest.as_ref().filter(|(at, _)| now.duration_since(*at) <= age_max);
         self.behind.as_ref().or(recent.map(|(_, problem)| problem)).cloned()
     }
 
-    /// Takes the problem of a request, or its success. Returns whether another beacon node may answer at the address from now on. A
-    /// slow or busy one is still the same, and checking its network again would add load.
+    /// Records a request's problem, or its success if `problem` is `None`. Returns whether a different beacon node may now be at this
+    /// address. A slow or busy node is still the same one, and verifying its network again would add load.
     pub(crate) fn note(&mut self, problem: Option<&Problem>, now: Instant) -> bool {
         let Some(problem) = problem.filter(|problem| !problem.is_behind()) else {
             self.failure = None;
@@ -86,7 +86,7 @@ impl Health {
             other => other.is_other_chain(),
         };
         self.latest = Some((now, problem.clone()));
-        // A request that began before the latest answer says nothing of the endpoint's present state.
+        // A request that started before the latest response says nothing about the endpoint's current state.
         if matches!(problem, Problem::TimedOut(limit) if self.last_response_at.is_some_and(|at| now.duration_since(at) < *limit))
         {
             return false;
@@ -100,19 +100,20 @@ impl Health {
     }
 }
 
-/// What the log has been told of an endpoint.
+/// Tracks the warnings that have been logged about an endpoint, so that they are not repeated.
 #[derive(Debug, Default)]
 pub(crate) struct Warnings {
-    /// The states of which the client has warned.
+    /// The endpoint states that the client has already warned about.
     pub(crate) states: BTreeSet<State>,
-    /// Whether the caller has logged that it is not healthy.
+    /// Whether the caller has logged that the endpoint is unhealthy.
     pub(crate) is_unwell: bool,
-    /// The kinds of requests that keep failing: since when, or `None` once the log has warned of that.
+    /// The kinds of request that keep failing, each with the time of its first failure, or `None` once a warning has been logged.
     failing: BTreeMap<&'static str, Option<Instant>>,
 }
 
 impl Warnings {
-    /// Takes a failure. True once, when this kind of request has failed for `timeout` at an endpoint that counts as healthy.
+    /// Records a failed request, and returns whether to log a warning. Returns true only once, when this kind of request has been failing
+    /// for `timeout` on an endpoint that otherwise counts as healthy.
     pub(crate) fn fail(&mut self, request: &'static str, now: Instant, timeout: Duration) -> bool {
         let since = self.failing.entry(request).or_insert(Some(now));
         since.take_if(|since| !self.is_unwell && now.duration_since(*since) >= timeout).is_some()

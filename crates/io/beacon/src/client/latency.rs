@@ -1,15 +1,15 @@
-//! How long an endpoint takes for each kind of request, and so when the next endpoint is asked as well.
+//! Tracks an endpoint's latency for each kind of request, to decide when to send a hedged request to the next endpoint.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// How many answers of each kind are remembered.
+/// The number of latency samples that are kept for each kind of request.
 const SAMPLES: usize = 40;
 
-/// The times of an endpoint's latest answers, by kind of request.
+/// An endpoint's most recent response times, by kind of request.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
-    /// Of the queries that the endpoint has won or lost against other endpoints.
+    /// Latency samples from the queries in which the endpoint raced other endpoints, whether it won or lost.
     raced: BTreeMap<&'static str, VecDeque<Duration>>,
 }
 
@@ -20,8 +20,8 @@ impl Latencies {
         samples.truncate(SAMPLES);
     }
 
-    /// The 95th percentile, between a tenth of `longest` and all of it. A heavy request that usually takes longer than that gets half
-    /// as much again, because it would otherwise burden two endpoints every time.
+    /// Returns the hedge delay: the 95th percentile latency, clamped between a tenth of `longest` and `longest`. If a heavy request's
+    /// percentile exceeds `longest`, the delay is 1.5 times the percentile, because it would otherwise load two endpoints every time.
     pub(crate) fn hedge_delay(&self, request: &str, is_heavy: bool, longest: Duration) -> Duration {
         let Some(samples) = self.raced.get(request) else { return longest };
         let mut sorted: Vec<Duration> = samples.iter().copied().collect();

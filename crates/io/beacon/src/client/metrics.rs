@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-/// `endpoint` is the kind of request, such as `attestation_data`, not the beacon node.
+/// The label set for request metrics. `endpoint` is the kind of request, such as `attestation_data`, not the beacon node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Kind {
     endpoint: &'static str,
@@ -23,7 +23,7 @@ pub(crate) struct ClientMetrics {
     errors: Family<Kind, Counter<u64, AtomicU64>>,
     requests: Family<Kind, Counter<u64, AtomicU64>>,
     using_fallback: Gauge,
-    /// The sums and counts of `latency`, since a histogram cannot be read.
+    /// The sum and count of `latency` for each kind of request. They are kept separately because a histogram cannot be read back.
     totals: Mutex<BTreeMap<&'static str, (f64, u64)>>,
 }
 
@@ -68,18 +68,18 @@ impl ClientMetrics {
 }
 
 impl super::Client {
-    /// The seconds that all finished requests took and their number, by kind of request.
+    /// Returns the total duration in seconds and the number of finished requests, by kind of request.
     pub fn latency_totals(&self) -> BTreeMap<&'static str, (f64, u64)> {
         self.inner.metrics.totals.lock().clone()
     }
 
-    /// Whether the first configured beacon node is out of use.
+    /// Whether the client has fallen back to other beacon nodes, so that the first configured one is not in use.
     pub fn uses_fallback(&self) -> bool {
         self.inner.metrics.using_fallback.get() > 0
     }
 }
 
-/// From a local answer to the longest wait.
+/// Creates a latency histogram whose buckets range from a local response (1 ms) to the longest wait (24 s).
 pub(crate) fn latency_buckets() -> Histogram {
     Histogram::new([0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 12.0, 24.0])
 }

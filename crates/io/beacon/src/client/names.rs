@@ -1,4 +1,4 @@
-//! Asks an endpoint which programs it runs.
+//! Queries an endpoint for the names of its consensus and execution clients.
 
 use serde::Deserialize;
 
@@ -6,33 +6,33 @@ use super::call::Limits;
 use super::{Client, read};
 use crate::error::{Error, Problem};
 
-/// The programs behind an endpoint, in its own words.
+/// The consensus and execution clients behind an endpoint, as the endpoint reports them.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ClientNames {
-    /// The beacon node itself.
+    /// The consensus client, which is the beacon node itself.
     #[serde(rename = "beacon_node")]
     pub consensus: ClientName,
-    /// Its execution client. The first version of the request names none, and some beacon nodes name it only while it answers.
+    /// The beacon node's execution client. The v1 route does not report it, and some beacon nodes report it only while it is reachable.
     #[serde(rename = "execution_client", default)]
     pub execution: Option<ClientName>,
 }
 
-/// One program.
+/// The name and code of one consensus or execution client.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ClientName {
-    /// Its name, as in `Prysm`. From the first version of the request it is the whole text, as in `teku/v25.12.0/linux-x86_64`.
+    /// The client's name, such as `Prysm`. From the v1 route, it is the whole version string, such as `teku/v25.12.0/linux-x86_64`.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub name: String,
-    /// The two letters that the Engine API gives it. The first version of the request has none.
+    /// The client's two-letter Engine API code. The v1 route does not report one.
     #[serde(default)]
     pub code: Option<String>,
 }
 
 impl Client {
-    /// The programs behind the endpoint at this position, by the second version of the request or else by the first.
+    /// Fetches the client names of the endpoint at this position. Tries v2 of the `node/version` route, and falls back to v1.
     ///
     /// # Errors
-    /// The endpoint is silent, or refuses both.
+    /// The endpoint does not respond, or rejects both versions.
     pub async fn clients_at(&self, position: usize) -> Result<ClientNames, Error> {
         let call = self.get("node_version", "/eth/v2/node/version", Limits::SMALL);
         self.inner.metrics.request(call.name);
@@ -40,7 +40,8 @@ impl Client {
         let endpoint = &self.inner.endpoints[position];
         match self.exchange(endpoint, &call, &read::data).await {
             Ok(names) => return Ok(names),
-            // Without an answer it is unknown whether the route exists, and callers keep the first version's answer for long.
+            // Without a response, it is unknown whether the route exists. Do not fall back, because callers keep a v1 result for a long
+            // time.
             Err(problem @ (Problem::TimedOut(_) | Problem::Unreachable(_))) => {
                 return Err(Error::Failed { request: call.name, failures: vec![endpoint.failure(problem)] });
             }

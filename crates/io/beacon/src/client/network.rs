@@ -1,4 +1,4 @@
-//! Checks that an endpoint follows the cluster's chain: the same genesis, the same constants, the same forks so far.
+//! Checks that an endpoint follows the cluster's chain, with the same genesis, the same constants, and the same forks so far.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use super::{Client, Inner, read};
 use crate::error::{EndpointFailure, Problem};
 
 impl Client {
-    /// From now on uses only endpoints that have this configuration's constants, and its forks up to the present.
+    /// Sets the chain to follow. From now on, an endpoint is used only if it has the constants of `spec`, and the same forks up to the
+    /// current epoch.
     pub fn follow(&self, spec: &Spec) {
         *self.inner.genesis.write() = Some(spec.genesis);
         *self.inner.followed.write() = Some(spec.clone());
@@ -27,14 +28,15 @@ impl Client {
         }
     }
 
-    /// Asks the endpoints for their configurations, and returns the answers in the configured order, also those that differ from the
-    /// chain's. An endpoint that differs is not used until it agrees again. Idle spares are left out.
+    /// Fetches each endpoint's chain configuration, and returns them in the configured order, including any that differ from the cluster's
+    /// chain. An endpoint that differs is not used until it matches again. Idle spares are left out.
     pub async fn specs(&self) -> Vec<Result<Spec, EndpointFailure>> {
         let in_use = (0..self.inner.endpoints.len()).filter(|position| !self.is_idle(*position)).count();
         self.specs_of(&self.inner.endpoints[..in_use], |_| false).await
     }
 
-    /// Like [`Client::specs`], of all endpoints. Once the configurations so far are enough, the others are waited for only briefly.
+    /// Like [`Client::specs`], but also queries idle spares. Once `is_enough` accepts the configurations received so far, waits only
+    /// briefly for the rest.
     pub async fn specs_until(
         &self,
         is_enough: impl Fn(&[Option<&Spec>]) -> bool,
@@ -80,7 +82,8 @@ impl Client {
         reported
     }
 
-    /// Fails if the endpoint has turned out to follow another chain. For streams, which are checked only when they open.
+    /// Fails if the endpoint has turned out to follow a different chain. Event streams need this, because they are otherwise checked only
+    /// when they open.
     pub(super) async fn require_same_chain(&self, endpoint: &Endpoint) -> Result<(), Problem> {
         if endpoint.state() != State::WrongNetwork {
             return Ok(());
@@ -89,14 +92,15 @@ impl Client {
         timeout(limit, endpoint.verify(&self.inner)).await.unwrap_or(Err(Problem::TimedOut(limit)))
     }
 
-    /// The time for an endpoint's genesis and its configuration, which take two requests.
+    /// Returns the timeout for verifying an endpoint, which takes two requests: its genesis and its configuration.
     fn time_for_verification(&self) -> Duration {
         self.time_limit(&spec_call(&self.inner)).saturating_mul(2)
     }
 }
 
 impl Endpoint {
-    /// Compares its chain with the cluster's, unless this was done since it was last unreachable or different.
+    /// Checks that the endpoint is on the cluster's chain. Skips the check if it has passed since the endpoint was last unreachable or on a
+    /// different chain.
     pub(crate) async fn verify(&self, inner: &Inner) -> Result<(), Problem> {
         if self.verified.load(Ordering::Acquire) {
             return Ok(());
@@ -111,13 +115,13 @@ impl Endpoint {
         Ok(())
     }
 
-    /// The configuration that it reports, also if that differs from the chain's.
+    /// Fetches the chain configuration that the endpoint reports, even if it differs from the cluster's chain.
     pub(super) async fn reported_spec(&self, inner: &Inner) -> Result<Spec, Problem> {
         let genesis = self.genesis(inner).await?;
         self.spec(inner, genesis).await
     }
 
-    /// Its genesis, if that has the configured fork version.
+    /// Fetches the endpoint's genesis. Fails if its fork version differs from the configured one.
     async fn genesis(&self, inner: &Inner) -> Result<Genesis, Problem> {
         let call = Call::get(&inner.config, "genesis", "/eth/v1/beacon/genesis", Limits::SMALL);
         let response = self.send(&call).await.map_err(|problem| match problem {
@@ -147,7 +151,7 @@ impl Inner {
         self.config.chain.is_some() || self.followed.read().is_some()
     }
 
-    /// Refuses a configuration that differs from what is known of the chain.
+    /// Rejects an endpoint's configuration if it differs from what is known about the cluster's chain.
     pub(super) fn admit_spec(&self, reported: &Spec) -> Result<(), Problem> {
         let known = self.config.chain.as_ref().map_or(Ok(()), |known| known.admit(reported));
         let followed = self.followed.read();
@@ -155,7 +159,7 @@ impl Inner {
         known.and(followed).map_err(|difference| Problem::OtherChain(Box::new(difference)))
     }
 
-    /// While nothing else is known of the chain: stores the first genesis, and refuses endpoints with a different one.
+    /// Stores the first genesis seen, and rejects endpoints with a different one. Used while the chain's configuration is still unknown.
     fn admit_genesis(&self, found: Genesis) -> Result<(), Problem> {
         let mut known = self.genesis.write();
         let known = known.get_or_insert(found);
@@ -177,7 +181,7 @@ pub(super) fn read_spec(response: &ApiResponse, genesis: Genesis) -> Result<Spec
     Spec::from_api(&values, genesis).map_err(read::malformed)
 }
 
-/// The running epoch, by wall time.
+/// Returns the current epoch according to the wall clock.
 fn present(spec: &Spec) -> Epoch {
     let since_genesis_ms = now_s().saturating_sub(spec.genesis.genesis_time).saturating_mul(1000);
     spec.epoch_of(Slot(since_genesis_ms / spec.slot_duration_ms))

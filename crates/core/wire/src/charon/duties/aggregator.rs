@@ -1,4 +1,4 @@
-//! Aggregation of attestations: the selection proof, the aggregate that a cluster agrees on, and its signed form.
+//! Charon's encodings for attestation aggregation: the selection proof, the aggregate that the cluster agrees on, and the signed aggregate.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 use crate::charon::{json, versioned};
 use crate::reject::Reject;
 
-/// The selection proof of an attestation aggregator: always the Beacon API's JSON.
+/// Encodes an attestation aggregator's selection proof. The format is always the Beacon API's JSON.
 pub(crate) fn encode_selection(slot: Slot, validator: ValidatorIndex, signature: SignatureBytes) -> Vec<u8> {
     json::write(&BeaconCommitteeSelection { validator_index: validator, slot, selection_proof: signature })
 }
@@ -31,7 +31,7 @@ struct JsonValue<'a> {
     attestation: &'a RawValue,
 }
 
-/// The aggregate of a committee's attestations: a header with the fork, then SSZ; or JSON.
+/// Encodes an aggregate attestation as a fork header followed by SSZ. The decoder also accepts JSON.
 pub(crate) fn encode_value(spec: &Spec, aggregate: &Attestation) -> Vec<u8> {
     let fork = spec.fork_at(spec.epoch_of(aggregate.data().slot));
     versioned::encode_aggregate(fork, &aggregate.to_ssz())
@@ -49,12 +49,12 @@ pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Attestation, 
 #[derive(Deserialize)]
 struct JsonSigned<'a> {
     version: u64,
-    /// The whole signed object, whatever its name says.
+    /// Despite its name, this field holds the whole `SignedAggregateAndProof`.
     #[serde(borrow)]
     aggregate_and_proof: &'a RawValue,
 }
 
-/// A signed aggregate of a committee's attestations: a header with the fork, then SSZ; or JSON.
+/// Encodes a signed aggregate attestation as a fork header followed by SSZ. The decoder also accepts JSON.
 pub(crate) fn encode_signed(
     spec: &Spec,
     aggregate: &AggregateAndProof,

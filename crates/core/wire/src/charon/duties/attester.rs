@@ -1,4 +1,4 @@
-//! Attestations: the data that a cluster agrees on, and its signed form.
+//! Charon's encodings for attestations: the data that the cluster agrees on, and the signed attestation.
 
 use duty::{AttesterDatum, Signed};
 use eth::{
@@ -9,9 +9,9 @@ use serde::Deserialize;
 use crate::charon::{json, versioned};
 use crate::reject::Reject;
 
-/// Two offsets, because the encoding treats both parts as variable in size.
+/// The SSZ offsets of the attestation data and of the duty. Charon's encoding treats both as variable-size fields.
 const HEADER: [u8; 8] = [8, 0, 0, 0, 136, 0, 0, 0];
-/// Bytes of the data.
+/// The SSZ size of `AttestationData`, in bytes.
 const DATA: usize = 128;
 
 #[derive(Deserialize)]
@@ -20,7 +20,7 @@ struct JsonValue {
     attestation_duty: AttesterDuty,
 }
 
-/// Attestation data and the duty it is for: 232 bytes of SSZ, or JSON.
+/// Encodes attestation data and its attester duty as 232 bytes of SSZ. The decoder also accepts JSON.
 pub(crate) fn encode_value(datum: &AttesterDatum) -> Vec<u8> {
     [&HEADER[..], &datum.data.to_ssz(), &datum.duty.to_ssz()].concat()
 }
@@ -35,17 +35,18 @@ pub(crate) fn decode_value(bytes: &[u8]) -> Result<AttesterDatum, Reject> {
     Ok(AttesterDatum { data: AttestationData::from_ssz(data)?, duty: AttesterDuty::from_ssz(duty)? })
 }
 
-/// Offset of the attestation behind version, validator index and offset.
+/// The attestation's byte offset when the header has a version, a validator index and an offset field.
 const WITH_VALIDATOR: u32 = 20;
-/// Offset behind version and offset, when the sender does not know the validator's index.
+/// The attestation's byte offset when the header has only a version and an offset field, because the sender does not know the validator
+/// index.
 const WITHOUT_VALIDATOR: u32 = 12;
-/// Bytes of the offset, data and signature that begin an attestation.
+/// The size of the first three fields of an SSZ attestation: an offset, the data and the signature.
 const FIXED: usize = 4 + DATA + 96;
-/// An empty bit list: nothing but the bit that ends it.
+/// An empty SSZ bitlist, which consists of just the delimiter bit.
 const NO_ATTESTERS: [u8; 1] = [1];
 
-/// A signed attestation. Since Electra it is for exactly one committee and has an empty list of attesters; the header
-/// names the validator.
+/// Encodes a signed attestation in the Electra format, with exactly one committee and an empty attester list. The header identifies the
+/// validator.
 pub(crate) fn encode_signed(
     spec: &Spec,
     data: &AttestationData,
@@ -95,7 +96,8 @@ fn header(bytes: &[u8]) -> Option<(u64, Option<ValidatorIndex>, &[u8])> {
     if u32::from_le_bytes(*offset) == WITHOUT_VALIDATOR { Some((version, None, attestation)) } else { None }
 }
 
-/// Data, signature and committee bits. The list of attesters is ignored, because the header names the only one.
+/// Splits an SSZ attestation into its data, signature and committee bits. The attester list is ignored, because the header identifies the
+/// only attester.
 fn attestation_parts(preset: Preset, attestation: &[u8]) -> Option<(&[u8], SignatureBytes, &[u8])> {
     let (offset, rest) = attestation.split_first_chunk()?;
     if u32::from_le_bytes(*offset) != bits_offset(preset) {
@@ -115,7 +117,8 @@ fn committee_bytes(preset: Preset) -> usize {
     usize::try_from(preset.committees_per_slot().div_ceil(8)).expect("a few bytes")
 }
 
-/// A committee outside the preset sets no bit; peers then refuse the attestation.
+/// Returns the committee bitvector with only this committee's bit set. An index outside the preset's range sets no bit, and peers then
+/// reject the attestation.
 fn committee_bits(preset: Preset, committee: CommitteeIndex) -> Vec<u8> {
     let mut bits = vec![0; committee_bytes(preset)];
     if let Some(byte) = usize::try_from(committee.0 / 8).ok().and_then(|byte| bits.get_mut(byte)) {
@@ -159,7 +162,7 @@ fn decode_json(json: &[u8]) -> Result<(Signed, SignatureBytes), Reject> {
     Ok((Signed::Attestation { data, validator: validator_index, committee }, signature))
 }
 
-/// The bytes of at most 8 pairs of hex digits after `0x`.
+/// Decodes a `0x`-prefixed hex string of at most 8 bytes.
 fn hex(text: &str) -> Option<Vec<u8>> {
     let digits = text.strip_prefix("0x").filter(|digits| digits.len() <= 16 && !digits.starts_with("0x"))?;
     const_hex::decode(digits).ok()

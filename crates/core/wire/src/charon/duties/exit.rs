@@ -1,4 +1,4 @@
-//! Voluntary exits.
+//! Charon's encoding of signed voluntary exits.
 
 use duty::Signed;
 use eth::{Container, SignatureBytes, SignedVoluntaryExit, VoluntaryExit};
@@ -6,7 +6,7 @@ use eth::{Container, SignatureBytes, SignedVoluntaryExit, VoluntaryExit};
 use crate::charon::json;
 use crate::reject::Reject;
 
-/// A signed voluntary exit: written as JSON, read as 112 bytes of SSZ too.
+/// Encodes a signed voluntary exit as JSON. The decoder also accepts the 112-byte SSZ form.
 pub(crate) fn encode_signed(exit: VoluntaryExit, signature: SignatureBytes) -> Vec<u8> {
     json::write(&SignedVoluntaryExit { message: exit, signature })
 }

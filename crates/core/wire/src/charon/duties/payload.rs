@@ -1,4 +1,4 @@
-//! Payloads (Gloas): the signature of their proposer, and the attestations of the payload committee.
+//! Encodings for the Gloas payload duties: the proposer's signature over a payload, and the payload committee's attestations.
 
 use duty::Signed;
 use eth::{
@@ -10,8 +10,8 @@ use serde::Deserialize;
 use crate::charon::{json, versioned};
 use crate::reject::Reject;
 
-/// The signature over a payload of Gloas: slot, root of the envelope, signature; 136 bytes. The payload itself is known
-/// from the decided block.
+/// Encodes a signature over a Gloas payload envelope in 136 bytes: slot, envelope root and signature. The payload itself is known from the
+/// decided block.
 pub(crate) fn encode_envelope(slot: Slot, root: Root, signature: SignatureBytes) -> Vec<u8> {
     [&slot.0.to_le_bytes()[..], &root.0, signature.as_bytes()].concat()
 }
@@ -32,7 +32,7 @@ struct JsonValue {
     data: PayloadAttestationData,
 }
 
-/// The data of a payload attestation: a header with the fork, then 42 bytes of SSZ; or JSON.
+/// Encodes payload attestation data as a fork header followed by 42 bytes of SSZ. The decoder also accepts JSON.
 pub(crate) fn encode_attestation_value(spec: &Spec, vote: &PayloadAttestationData) -> Vec<u8> {
     versioned::encode_aggregate(spec.fork_at(spec.epoch_of(vote.slot)), &vote.to_ssz())
 }
@@ -51,7 +51,7 @@ struct JsonSigned {
     message: PayloadAttestationMessage,
 }
 
-/// A signed payload attestation: a header with the fork, then 146 bytes of SSZ; or JSON.
+/// Encodes a signed payload attestation as a fork header followed by 146 bytes of SSZ. The decoder also accepts JSON.
 pub(crate) fn encode_signed_attestation(
     spec: &Spec,
     data: PayloadAttestationData,

@@ -1,5 +1,5 @@
-//! Proposals: the RANDAO reveal, the block that a cluster agrees on, its signed form, and what proposers sign for builders (Gloas):
-//! proposer preferences and the authorization of requests.
+//! Encodings for block proposals: the RANDAO reveal, the block that the cluster agrees on, and the signed block. Also covers what proposers
+//! sign for builders since Gloas: proposer preferences and request authorizations.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ struct JsonRandao {
     signature: SignatureBytes,
 }
 
-/// A RANDAO reveal: always JSON.
+/// Encodes a RANDAO reveal. The format is always JSON.
 pub(crate) fn encode_randao(epoch: Epoch, signature: SignatureBytes) -> Vec<u8> {
     json::write(&JsonRandao { epoch, signature })
 }
@@ -42,10 +42,10 @@ struct JsonBlock<'a> {
     blinded: bool,
 }
 
-/// A block to be signed: a header with fork and form, then SSZ; or JSON.
+/// Encodes an unsigned block as a header with the fork and the block's form, followed by SSZ. The decoder also accepts JSON.
 ///
-/// A block of Gloas comes with the payload that its proposer built, but without blobs: the node whose beacon node built them
-/// publishes them. If a node holds the payload too, a summary of its envelope stands before the block.
+/// A Gloas block includes the payload that its proposer built, but not the blobs. Those are published by the node whose beacon node built
+/// them. If that node keeps the payload too, a summary of the payload envelope precedes the block.
 pub(crate) fn encode_value(proposal: &Proposal) -> Vec<u8> {
     if !proposal.is_payload_held() {
         return [&plain_header(proposal)[..], proposal.without_blobs().to_ssz()].concat();
@@ -80,7 +80,7 @@ pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Proposal, Rej
     })
 }
 
-/// The summary of a payload envelope, and what follows it.
+/// Decodes the payload envelope summary at the start of `bytes`, and returns it with the remaining bytes.
 fn summary(bytes: &[u8]) -> Option<(EnvelopeSummary, &[u8])> {
     let (root, rest) = bytes.split_first_chunk()?;
     let (fee_recipient, rest) = rest.split_first_chunk()?;
@@ -90,10 +90,11 @@ fn summary(bytes: &[u8]) -> Option<(EnvelopeSummary, &[u8])> {
     Some((EnvelopeSummary { root, fee_recipient, is_empty: *is_empty == 1 }, rest))
 }
 
-/// The beginning of a signature over a bare block root. Neither a block's header nor JSON begins like this.
+/// The prefix that marks a signature over a bare block root. Neither a block's fork header nor JSON can start with it.
 const ROOT_MARK: &[u8] = b"root";
 
-/// A signature over a bare block root: the mark, slot, root, signature. Only recordings have it in this encoding.
+/// Encodes a signature over a bare block root as `ROOT_MARK`, slot, root and signature. This encoding appears only in recordings of the
+/// engine's inputs.
 pub(crate) fn encode_root(slot: Slot, root: Root, signature: SignatureBytes) -> Vec<u8> {
     [ROOT_MARK, &slot.0.to_le_bytes(), &root.0, signature.as_bytes()].concat()
 }
@@ -105,7 +106,7 @@ pub(crate) fn decode_root(bytes: &[u8]) -> Option<(Signed, SignatureBytes)> {
     Some((signed, SignatureBytes(signature.try_into().ok()?)))
 }
 
-/// A signed block, full or blinded: a header with fork and form, then SSZ; or JSON.
+/// Encodes a signed block, full or blinded, as a header with the fork and the block's form, followed by SSZ. The decoder also accepts JSON.
 pub(crate) fn encode_signed(proposal: &Proposal, signature: SignatureBytes) -> Vec<u8> {
     [plain_header(proposal), proposal.clone().sign(signature).to_ssz()].concat()
 }
@@ -129,7 +130,7 @@ pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, Sig
     Ok((Signed::Block(Arc::new(signed.proposal().clone())), signed.signature()))
 }
 
-/// Signed proposer preferences: 172 bytes of SSZ, or JSON.
+/// Encodes signed proposer preferences as 172 bytes of SSZ. The decoder also accepts JSON.
 pub(crate) fn encode_proposer_preferences(
     message: ProposerPreferences,
     signature: SignatureBytes,
@@ -142,7 +143,7 @@ pub(crate) fn decode_proposer_preferences(bytes: &[u8]) -> Result<(Signed, Signa
     Ok((Signed::ProposerPreferences(signed.message), signed.signature))
 }
 
-/// The signed authorization of a proposer's request to a builder: SSZ, or JSON.
+/// Encodes, as SSZ, the signed authorization for a proposer's request to a builder. The decoder also accepts JSON.
 pub(crate) fn encode_builder_request(message: &BuilderRequestAuth, signature: SignatureBytes) -> Vec<u8> {
     SignedBuilderRequestAuth { message: message.clone(), signature }.to_ssz()
 }

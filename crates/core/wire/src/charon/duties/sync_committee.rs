@@ -1,4 +1,5 @@
-//! The sync committee: messages, selection proofs, the contributions that a cluster agrees on, and their signed form.
+//! Charon's encodings for sync committee duties: messages, selection proofs, the contributions that the cluster agrees on, and signed
+//! contributions.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use serde_json::value::RawValue;
 use crate::charon::json;
 use crate::reject::Reject;
 
-/// A sync committee message: 144 bytes of SSZ, or JSON.
+/// Encodes a sync committee message as 144 bytes of SSZ. The decoder also accepts JSON.
 pub(crate) fn encode_message(
     slot: Slot,
     block: Root,
@@ -29,7 +30,7 @@ pub(crate) fn decode_message(bytes: &[u8]) -> Result<(Signed, SignatureBytes), R
     Ok((Signed::SyncMessage { slot, block: beacon_block_root, validator: validator_index }, signature))
 }
 
-/// The selection proof of a sync committee aggregator: always the Beacon API's JSON.
+/// Encodes a sync committee aggregator's selection proof. The format is always the Beacon API's JSON.
 pub(crate) fn encode_selection(
     data: SyncAggregatorSelectionData,
     validator: ValidatorIndex,
@@ -51,13 +52,13 @@ pub(crate) fn decode_selection(preset: Preset, bytes: &[u8]) -> Result<(Signed, 
     Ok((Signed::SyncSelection { data, validator: selection.validator_index }, selection.selection_proof))
 }
 
-/// The most bytes of an array. One contribution per subcommittee needs less.
+/// The maximum size of a JSON array of contributions, in bytes. It is more than enough for one contribution per subcommittee.
 const MAX_ARRAY: usize = 16 << 10;
 
-/// Sync committee contributions: one as SSZ without a header, or as JSON; several as a JSON array, which not every peer
-/// can read (docs/protocol/wire.md 4.7).
+/// Encodes one validator's sync committee contributions. A single contribution is SSZ without a header, and the decoder also accepts JSON.
+/// Several become a JSON array, which not every peer can read (docs/protocol/wire.md 4.7).
 ///
-/// `contributions` are those of one validator: at least one, by ascending subcommittee.
+/// `contributions` must be non-empty and sorted by subcommittee.
 pub(crate) fn encode_value(contributions: &[SyncCommitteeContribution]) -> Vec<u8> {
     match contributions {
         [single] => single.to_ssz(),
@@ -65,7 +66,8 @@ pub(crate) fn encode_value(contributions: &[SyncCommitteeContribution]) -> Vec<u
     }
 }
 
-/// SSZ is tried first, because it begins with a slot and thus with any byte.
+/// Decodes one validator's sync committee contributions from SSZ or JSON. SSZ is tried first, because it starts with a slot number, whose
+/// first byte could look like JSON.
 pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Vec<SyncCommitteeContribution>, Reject> {
     let contributions = if let Ok(single) = SyncCommitteeContribution::from_ssz(preset, bytes) {
         vec![single]
@@ -94,7 +96,7 @@ fn decode_contribution_list(preset: Preset, array: &[u8]) -> Result<Vec<SyncComm
     if contributions.is_empty() || !ascending { Err(Reject::Contributions) } else { Ok(contributions) }
 }
 
-/// A signed contribution of a sync subcommittee: SSZ without a header, or JSON.
+/// Encodes a signed sync committee contribution as SSZ without a header. The decoder also accepts JSON.
 pub(crate) fn encode_signed(contribution: &ContributionAndProof, signature: SignatureBytes) -> Vec<u8> {
     contribution.clone().sign(signature).to_ssz()
 }
@@ -108,7 +110,7 @@ pub(crate) fn decode_signed(preset: Preset, bytes: &[u8]) -> Result<(Signed, Sig
     Ok((Signed::Contribution(Arc::new(contribution)), signature))
 }
 
-/// The index, if it exists. Unknown indices are refused because the engine keeps state for each of them.
+/// Returns the subcommittee index if it is in range. Other indices are rejected, because the engine keeps state for each index.
 pub(crate) fn checked_subcommittee(
     preset: Preset,
     index: SubcommitteeIndex,
