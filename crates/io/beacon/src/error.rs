@@ -1,4 +1,4 @@
-//! Errors of requests to beacon nodes, each with a remedy.
+//! Errors from requests to beacon nodes, with advice on how to fix them.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use crate::api::{IndexedFailure, is_already_known};
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
-    /// The configuration names no beacon node.
+    /// No beacon node is configured.
     NoEndpoint,
     /// An endpoint is not an HTTP URL.
     BadEndpoint {
         /// The endpoint, without credentials.
         endpoint: String,
-        /// What is wrong with it.
+        /// Why the endpoint is invalid.
         why: String,
     },
     /// A configured header is not valid HTTP. The value is not shown, because it may be a secret.
@@ -28,7 +28,7 @@ pub enum Error {
     },
     /// The HTTP client could not be built, for instance because the system has no root certificates.
     Http {
-        /// The library's words.
+        /// The underlying library's error message.
         why: String,
     },
     /// The path of a forwarded request would leave the endpoint's base path.
@@ -36,16 +36,16 @@ pub enum Error {
         /// The path, shortened.
         path: String,
     },
-    /// No endpoint gave a valid answer.
+    /// No endpoint returned a valid response.
     Failed {
-        /// What was asked.
+        /// The name of the request.
         request: &'static str,
         /// One entry per endpoint, in the order they failed.
         failures: Vec<EndpointFailure>,
     },
     /// Every endpoint refused these items of a submitted list; the other items were accepted.
     Rejected {
-        /// What was submitted.
+        /// The name of the submission request.
         request: &'static str,
         /// The refused items, by their position in the submitted list.
         failures: Vec<IndexedFailure>,
@@ -84,90 +84,90 @@ impl Explain for Error {
     }
 }
 
-/// The problem of one endpoint.
+/// An endpoint and the problem that a request ran into there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointFailure {
     /// The endpoint, without credentials.
     pub endpoint: String,
-    /// The problem.
+    /// What went wrong at the endpoint.
     pub problem: Problem,
 }
 
-/// A problem of one endpoint with one request.
+/// Why a request failed at one endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
     /// No connection could be made.
     Unreachable(String),
-    /// Its TLS certificate is not accepted.
+    /// The endpoint's TLS certificate is invalid or untrusted.
     Certificate(String),
-    /// The connection broke before the answer was complete.
+    /// The connection was lost before the response was complete.
     Broke(String),
-    /// No complete answer in time.
+    /// No complete response arrived within this timeout.
     TimedOut(Duration),
-    /// It answered with an error status.
+    /// The endpoint responded with an HTTP error status.
     Status {
         /// The HTTP status.
         code: u16,
-        /// The message of its error body, shortened.
+        /// The message from the error body, shortened.
         message: String,
-        /// Refused items of a submitted list.
+        /// The rejected items, if a list was submitted.
         failures: Vec<IndexedFailure>,
-        /// The pause before the next request that it demands.
+        /// The delay that the endpoint requests before the next attempt (`Retry-After`).
         retry_after: Option<Duration>,
     },
-    /// It broadcast the block, but has not imported it.
+    /// The beacon node broadcast the block, but did not import it.
     NotImported(String),
-    /// Its answer exceeds the size limit.
+    /// The response exceeds the size limit.
     TooLarge {
-        /// The most bytes that are read.
+        /// The size limit in bytes.
         limit: usize,
     },
-    /// Its answer is not what the Beacon API defines.
+    /// The response does not conform to the Beacon API.
     Malformed(String),
-    /// Its answer is of a fork that this version does not support.
+    /// The response is for a fork that this version does not support.
     UnsupportedFork(String),
-    /// It does not return its genesis, so its network is unknown.
+    /// The endpoint did not return its genesis, so its network is unknown.
     NoGenesis {
-        /// The HTTP status that it answers instead.
+        /// The HTTP status of the response to the genesis request.
         code: u16,
-        /// The message of its error body, shortened.
+        /// The message from the error body, shortened.
         message: String,
     },
-    /// It is syncing.
+    /// The beacon node is syncing.
     Syncing {
-        /// Slots behind.
+        /// How many slots the beacon node is behind.
         distance: u64,
     },
-    /// Its execution client is unreachable or syncing. The beacon node counts as synced, but its head is stalled or not
-    /// verified, and validators must not sign for that.
+    /// The beacon node's execution client is unreachable or syncing. The beacon node counts as synced, but its head is stalled or
+    /// unverified, so validators must not sign for that head.
     NoExecution,
-    /// It has the block, but its execution client has not verified it.
+    /// The beacon node has the block, but its execution client has not verified it.
     Unverified,
-    /// It is no longer among the preferred endpoints.
+    /// The endpoint is no longer among the preferred ones.
     Demoted,
-    /// Its answer is valid, but the caller would prefer another.
+    /// The response is valid, but the caller would prefer a better one.
     SecondBest,
-    /// It has accepted a publication that no preferred endpoint has.
+    /// A reserve or lagging endpoint accepted a publication that no preferred endpoint has.
     AcceptedInReserve,
-    /// Its answers to the parts of one query are of different branches of the chain.
+    /// The responses to the parts of one query come from different branches of the chain, because of a reorg.
     Reorganised,
-    /// It has seen no block of the slot.
+    /// The beacon node has not seen a block for the slot.
     NoBlock,
-    /// It follows another chain than the first endpoint, or than the cluster.
+    /// The endpoint is on a different network from the first endpoint or from the cluster.
     WrongNetwork {
         /// The genesis fork version we expect.
         expected: Version,
-        /// The one it answered, or why its genesis differs.
+        /// The genesis fork version that the endpoint returned, or how else its genesis differs.
         found: String,
     },
-    /// Its constants, or its forks up to the present, are not those of the cluster's chain.
+    /// The endpoint's spec constants, or its past and current forks, differ from those of the cluster's chain.
     OtherChain(Box<Difference>),
 }
 
 impl Error {
-    /// The HTTP status with which a beacon node has rejected a liveness request. `None` for a timeout, an overload or an outage.
+    /// Returns the HTTP status with which a beacon node rejected a liveness request, or `None` for a timeout, an overload or an outage.
     ///
-    /// Without their flags for it, Teku responds with 400 and Grandine with 500. The other codes come from proxies and providers.
+    /// If their liveness flags are off, Teku responds with 400 and Grandine with 500. The other codes come from proxies and providers.
     pub fn liveness_rejection(&self) -> Option<u16> {
         let Error::Failed { failures, .. } = self else { return None };
         match failures.first()?.problem {
@@ -189,7 +189,7 @@ impl Error {
         }
     }
 
-    /// The shortest pause that an endpoint asks for. `None` if one of them asks for none.
+    /// Returns the shortest `Retry-After` delay among the endpoints, or `None` if any of them requested no delay.
     pub fn retry_after(&self) -> Option<Duration> {
         let Error::Failed { failures, .. } = self else { return None };
         failures.iter().map(|failure| failure.problem.retry_after()).min().flatten()
@@ -201,19 +201,20 @@ impl Error {
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
     }
 
-    /// Whether a publication has reached only endpoints that may not pass it on. That counts once there is no time for another try.
+    /// Whether a publication reached only endpoints that might not propagate it. This counts as success once there is no time left to
+    /// retry.
     pub fn is_accepted_in_reserve(&self) -> bool {
         let has_accepted = |failure: &EndpointFailure| failure.problem == Problem::AcceptedInReserve;
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(has_accepted))
     }
 
-    /// Whether an endpoint has the block that was asked for, but has not verified it.
+    /// Whether an endpoint has the requested block, but has not verified it.
     pub fn is_unverified(&self) -> bool {
         let is_unverified = |failure: &EndpointFailure| failure.problem == Problem::Unverified;
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(is_unverified))
     }
 
-    /// Whether all endpoints are of another network. Waiting does not help then.
+    /// Whether all endpoints are on the wrong network, in which case waiting does not help.
     pub fn is_wrong_network(&self) -> bool {
         let is_foreign = |failure: &EndpointFailure| failure.problem.is_other_chain();
         matches!(self, Error::Failed { failures, .. } if failures.iter().all(is_foreign) && !failures.is_empty())
@@ -221,7 +222,8 @@ impl Error {
 }
 
 impl Problem {
-    /// The pause before the endpoint is tried again: `own`, or a longer one that it asks for, as far as the time `left` allows.
+    /// Returns the delay before retrying the endpoint: the caller's `own` backoff, or a longer `Retry-After` as far as the time `left`
+    /// allows.
     pub fn retry_delay(&self, own: Duration, left: Duration) -> Duration {
         retry::with_retry_after(own, self.retry_after(), left)
     }
@@ -230,23 +232,23 @@ impl Problem {
         if let Problem::Status { retry_after, .. } = self { *retry_after } else { None }
     }
 
-    /// Whether the endpoint follows another chain than the cluster.
+    /// Whether the endpoint follows a different chain from the cluster.
     pub(crate) fn is_other_chain(&self) -> bool {
         matches!(self, Problem::WrongNetwork { .. } | Problem::OtherChain(_))
     }
 
-    /// Whether no beacon node of the cluster's chain can be reached at the address.
+    /// Whether the endpoint is effectively absent: it is unreachable, has a bad certificate, or follows a different chain.
     pub(crate) fn is_absence(&self) -> bool {
         self.is_other_chain() || matches!(self, Problem::Unreachable(_) | Problem::Certificate(_))
     }
 
-    /// Whether it refuses the content of the request. Another path or encoding may work.
+    /// Whether the endpoint rejected the content of the request. Another path or encoding may work.
     pub(crate) fn is_rejection(&self) -> bool {
         matches!(self, Problem::Status { code: 400..=499 | 501, .. })
             && !matches!(self, Problem::Status { code: 401 | 403 | 408 | 429, .. })
     }
 
-    /// Whether the endpoint answers, but its head is old or will soon be.
+    /// Whether the endpoint responds, but its head is stale or soon will be.
     pub(crate) fn is_behind(&self) -> bool {
         matches!(self, Problem::Syncing { .. } | Problem::NoExecution)
     }
@@ -263,16 +265,17 @@ impl Problem {
         }
     }
 
-    /// Whether some beacon node answers like this, in whatever words, to a submission that it has already. Only the chain can tell.
+    /// Whether some beacon nodes return this status, with any message, for a submission that they already have. Only looking at the chain
+    /// can confirm that.
     pub(crate) fn may_be_duplicate(&self) -> bool {
         matches!(self, Problem::Status { code: 400 | 409 | 500, .. } | Problem::NotImported(_))
     }
 
-    /// Whether the endpoint is unhealthy, so that others should be asked first for a while. A 4xx status concerns the
-    /// request, not the endpoint.
+    /// Whether the problem shows that the endpoint is unhealthy, so that others should be tried first for a while. A 4xx status other than
+    /// 429 concerns the request, not the endpoint.
     pub(crate) fn is_endpoints_fault(&self) -> bool {
         match self {
-            // Some beacon nodes answer 500 to a duplicate.
+            // Some beacon nodes return 500 for a duplicate.
             Problem::Status { .. } if self.is_duplicate() => false,
             Problem::Status { code, .. } => *code >= 500 && *code != 501 || *code == 429,
             Problem::UnsupportedFork(_)
@@ -286,7 +289,7 @@ impl Problem {
         }
     }
 
-    /// Whether the endpoint cannot serve a request that a sound one would serve. That it lacks what was asked for is no such failure.
+    /// Whether the endpoint failed a request that a working one would serve. Not having the requested data does not count.
     pub(crate) fn is_own_fault(&self) -> bool {
         self.is_endpoints_fault()
             || matches!(self, Problem::Unverified | Problem::Status { code: 401 | 403, .. })

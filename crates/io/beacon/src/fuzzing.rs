@@ -1,4 +1,4 @@
-//! Access to private code for the fuzz targets. Only the feature `fuzzing` builds it.
+//! Exposes private code to the fuzz targets. Only built with the `fuzzing` feature.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -10,14 +10,14 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use crate::client::{ApiResponse, Call, encode_event, read_events};
 use crate::error::Problem;
 
-/// What a beacon node answers to every request.
+/// A canned response that a simulated beacon node returns for every request.
 #[derive(Clone, Debug)]
 pub struct Canned {
-    /// The headers that matter.
+    /// The response headers that the client reads.
     pub headers: Vec<(&'static str, String)>,
-    /// The body.
+    /// The response body.
     pub body: Bytes,
-    /// Whether requests for the genesis get a valid answer, so that the endpoint is not refused.
+    /// Whether genesis requests get a valid response instead, so that the client accepts the endpoint.
     pub is_known: bool,
 }
 
@@ -25,14 +25,14 @@ thread_local! {
     static CANNED: RefCell<Option<Canned>> = const { RefCell::new(None) };
 }
 
-/// Makes every endpoint of this thread return this answer, without any connection.
+/// Makes every endpoint return this response on the current thread, without opening a connection.
 pub fn respond_to_everything_with(canned: Canned) {
     CANNED.set(Some(canned));
 }
 
 const GENESIS: &str = r#"{"data":{"genesis_time":"1700000000","genesis_validators_root":"0x4242424242424242424242424242424242424242424242424242424242424242","genesis_fork_version":"0x00000001"}}"#;
 
-/// The answer to a call, if one is canned.
+/// Returns the canned response to a call, if one is set.
 pub(crate) fn response(call: &Call) -> Option<Result<ApiResponse, Problem>> {
     let canned = CANNED.with_borrow(Clone::clone)?;
     let status = StatusCode::OK;

@@ -1,10 +1,10 @@
-//! Limits metric labels whose values come from clients.
+//! Limits the cardinality of metric labels whose values come from clients.
 
 use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 
-/// Keeps the first `limit` different values. Every other value becomes `other`.
+/// The values of one metric label. The first `limit` distinct values are kept, and all later ones become `other`.
 pub(crate) struct BoundedLabels {
     seen: Mutex<BTreeSet<String>>,
     limit: usize,

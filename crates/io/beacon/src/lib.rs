@@ -1,4 +1,4 @@
-//! The Beacon API, both sides: a client of beacon nodes, and the server that validator clients use as their beacon node.
+//! Both sides of the Beacon API: a client for beacon nodes, and the server that validator clients use as their beacon node.
 //!
 //! ```text
 //!   validator client                      this crate                         beacon nodes
@@ -10,12 +10,12 @@
 //!                       all other requests: forwarded, both bodies streamed
 //! ```
 //!
-//! Never here: deciding what to sign, checking a signature, a private key, slot timing, duties' deadlines (the
-//! [`server::Backend`] ends every waiting request itself).
+//! Never here: deciding what to sign, verifying signatures, private keys, slot timing, or duty deadlines (the [`server::Backend`] ends
+//! every waiting request itself).
 //!
-//! Terms: an *endpoint* is one configured beacon node. A *call* is one request with its limits. A [`Problem`] is what went
-//! wrong at one endpoint; an [`Error`] means that all endpoints failed. The validator client identifies a validator by its
-//! *share key*, the beacon chain by its *group key*.
+//! Terms: an *endpoint* is one configured beacon node. A *call* is one request with its limits. A [`Problem`] is what went wrong at one
+//! endpoint; an [`Error`] means that all endpoints failed. The validator client identifies a validator by its *share key*, the beacon chain
+//! by its *group key*.
 //!
 //! Read next: `api.rs`, `client/failover.rs`, `server/routes.rs`.
 

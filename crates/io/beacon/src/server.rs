@@ -57,7 +57,7 @@ pub use listen::{is_serving_connection, serve};
 pub use shares::Shares;
 pub use tls::{Tls, TlsError, TlsFiles};
 
-/// The validator API of one node.
+/// The server for the validator API: the Beacon API that a node offers to its validator client.
 pub struct Server<B> {
     app: Arc<App<B>>,
 }
@@ -92,45 +92,45 @@ impl<B: Backend> Server<B> {
         }
     }
 
-    /// The routes, for use without a socket.
+    /// Returns the router, for use without a socket.
     pub fn router(&self) -> axum::Router {
         routes::router(self.app.clone())
     }
 
-    /// Serves until `shutdown` is cancelled. Running requests then have a limited time to end.
+    /// Serves until `shutdown` is cancelled. Requests in flight then have a limited time to finish.
     ///
     /// # Errors
-    /// When the socket fails for good.
+    /// Fails if the socket fails permanently.
     pub async fn serve(self, listener: TcpListener, shutdown: CancellationToken) -> io::Result<()> {
         listen::serve(listener, self.router(), &self.app.config, shutdown).await
     }
 }
 
-/// Limits, TLS and version name of the server.
+/// The validator API server's limits, TLS settings and version string.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
-    /// Answer to `GET /eth/v1/node/version`.
+    /// The response to `GET /eth/v1/node/version`.
     ///
-    /// It names Phalanx, so that operators and beacon nodes see what they talk to. It must also contain "charon": the
-    /// client library of Vouch accepts a block with the cluster's RANDAO reveal only from a node with that word in its
-    /// version.
+    /// It includes "Phalanx", so that operators and beacon nodes can see what they are talking to. It must also contain "charon", because
+    /// Vouch's client library accepts a block with the cluster's RANDAO reveal only from a node with that word in its version.
     pub version: String,
-    /// `None`: plain HTTP.
+    /// The TLS settings, or `None` to serve plain HTTP.
     pub tls: Option<Tls>,
-    /// Longest wait for a TLS handshake. The connection counts towards [`ServerConfig::connections_max`] meanwhile.
+    /// The timeout for a TLS handshake. The connection already counts towards [`ServerConfig::connections_max`] during it.
     pub handshake_timeout: Duration,
-    /// Longest time for a request, whatever the backend does. Longer than any duty's deadline.
+    /// The overall timeout for a request, whatever the backend does. It is longer than any duty's deadline.
     pub request_timeout: Duration,
-    /// Longest wait for a request's body.
+    /// The timeout for receiving a request body.
     pub body_timeout: Duration,
-    /// Most bytes of request bodies in memory at once. Requests beyond that are refused with 503.
+    /// The maximum total size of the request bodies in memory, in bytes. Further requests are rejected with 503.
     pub bodies_max: usize,
-    /// A connection is closed when the client reads no byte of its response for this time.
+    /// A connection is closed if the client reads nothing of its response for this long.
     pub write_timeout: Duration,
-    /// A connection is closed when it has no request for this time, or sends its headers more slowly. Well above a
-    /// slot: a client whose reused connection closes at the wrong moment loses a duty.
+    /// A connection is closed if it is idle for this long, or takes longer to send its headers. This is well above a slot, because a client
+    /// whose reused connection closes at the wrong moment misses a duty.
     pub idle_timeout: Duration,
-    /// Most open connections. A new one beyond that closes the longest idle one, or waits if none is idle.
+    /// The maximum number of open connections. At the limit, a new connection replaces the one that has been idle longest, or waits if none
+    /// is idle.
     pub connections_max: usize,
     /// How long running requests may continue after the shutdown has begun.
     pub drain_timeout: Duration,

@@ -1,4 +1,4 @@
-//! The errors of this crate. Each error message tells the operator what to do.
+//! The errors of this crate. Each error message includes advice for the operator.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,48 +22,48 @@ pub enum Error {
     },
     /// A file exists where a new ledger was to be created.
     LedgerExists {
-        /// The file.
+        /// The path of the existing file.
         path: PathBuf,
     },
-    /// A new ledger cannot be created, because an earlier ledger has left its write-ahead log here. That log may hold the node's latest
-    /// signatures. The message tells the operator to move the earlier ledger and its log away together.
+    /// A new ledger cannot be created, because an earlier ledger left its write-ahead log here. That log may hold the node's latest
+    /// signatures. The message advises moving the earlier ledger and its log away together.
     LedgerLogLeft {
-        /// The log.
+        /// The path of the leftover write-ahead log.
         path: PathBuf,
     },
     /// Another process has the ledger open.
     LedgerInUse {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
     },
     /// The file is not a ledger.
     NotALedger {
-        /// The file.
+        /// The path of the file that was expected to be a ledger.
         path: PathBuf,
         /// Why the file is not a ledger.
         what: String,
     },
     /// The ledger is damaged.
     LedgerCorrupt {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
         /// A description of the damage.
         what: String,
     },
     /// The ledger was copied or restored without its write-ahead log.
     LedgerLogMissing {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
     },
-    /// The ledger has a write-ahead log, which cannot be read because the disk is mounted read-only. The message offers two remedies: shut
-    /// the node down cleanly, or copy both files to a writable disk.
+    /// The ledger has a write-ahead log, which cannot be read because the disk is mounted read-only. The message offers two fixes: shut the
+    /// node down cleanly, or copy both files to a writable disk.
     LedgerNotClosed {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
     },
     /// The ledger was written by another release.
     UnknownSchema {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
         /// The file's schema version.
         found: i32,
@@ -72,7 +72,7 @@ pub enum Error {
     },
     /// The ledger belongs to another network.
     WrongNetwork {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
         /// The ledger's genesis validators root.
         found: Root,
@@ -81,14 +81,14 @@ pub enum Error {
     },
     /// The ledger belongs to another cluster.
     ForeignLock {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
         /// The hash of the cluster lock that last used the ledger.
         recorded: Root,
     },
     /// The ledger belongs to an old cluster lock, whose key shares have an expiry epoch. The new lock's key shares need their own ledger.
     OtherShares {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
         /// The hash of the cluster lock that the ledger belongs to.
         lock: Root,
@@ -97,7 +97,7 @@ pub enum Error {
     },
     /// The ledger's disk failed.
     LedgerDisk {
-        /// The file.
+        /// The ledger's path.
         path: PathBuf,
         /// SQLite's error.
         cause: rusqlite::Error,
@@ -111,14 +111,14 @@ pub enum Error {
         /// What is wrong with the keystore.
         fault: Box<KeystoreFault>,
     },
-    /// A keystore without its password.
+    /// A keystore's password is missing.
     NoPassword {
         /// The keystore.
         keystore: PathBuf,
         /// The file in which the password was expected.
         password: PathBuf,
     },
-    /// A password file that is not text.
+    /// A password file is not valid text.
     Password {
         /// The password file.
         path: PathBuf,
@@ -127,14 +127,14 @@ pub enum Error {
     },
     /// A password file is implausibly long.
     LongPassword {
-        /// The file.
+        /// The password file's path.
         path: PathBuf,
-        /// The limit.
+        /// The maximum size of a password file, in bytes.
         max_bytes: usize,
     },
     /// Lighthouse's list of validators cannot be read.
     Definitions {
-        /// The file.
+        /// The path of the validator definitions file.
         path: PathBuf,
         /// Why the file cannot be read.
         why: String,
@@ -153,7 +153,7 @@ pub enum Error {
     ManyFiles {
         /// The directory.
         directory: PathBuf,
-        /// The limit.
+        /// The maximum number of files to search.
         most: usize,
     },
     /// The keystores of a directory cannot be re-encrypted.
@@ -163,7 +163,7 @@ pub enum Error {
         /// The reason, and what the operator can do.
         why: Explanation,
     },
-    /// A keystore of another cluster.
+    /// A keystore belongs to another cluster.
     ForeignKeystore {
         /// The keystore.
         path: PathBuf,
@@ -179,16 +179,16 @@ pub enum Error {
         /// The first few errors that occurred during the search.
         causes: Vec<String>,
     },
-    /// A command names no validator.
+    /// A signing command selected no validators.
     NothingToSign,
     /// The key shares that were found belong to several nodes, so it is unclear which node should sign.
     SeveralNodes {
         /// The keystore directories and signers that hold the shares.
         places: String,
     },
-    /// The keystores lack a share that a change of the cluster needs.
+    /// A key share that a cluster change needs is missing from the keystores.
     ShareLacks {
-        /// The validator.
+        /// The validator whose key share is missing.
         key: GroupKey,
     },
     /// An operation needs the secret key shares, but only a remote signer has them.
@@ -203,9 +203,9 @@ pub enum Error {
         /// The secret's public key.
         share_key: ShareKey,
     },
-    /// A whole validator key instead of a share.
+    /// A secret is a validator's whole key instead of a key share.
     WholeKey {
-        /// The validator.
+        /// The validator that the key belongs to.
         key: GroupKey,
     },
     /// A remote signer's address or certificates cannot be used.
@@ -217,7 +217,7 @@ pub enum Error {
     },
     /// An error about the content of a file.
     InFile {
-        /// The file.
+        /// The file's path.
         path: PathBuf,
         /// What is wrong with the file's content.
         why: Box<Error>,
@@ -231,7 +231,7 @@ pub enum Error {
     },
     /// A file could not be read or written.
     Io {
-        /// The file.
+        /// The file's path.
         path: PathBuf,
         /// The action that failed, as a verb.
         action: &'static str,

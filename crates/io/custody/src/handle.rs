@@ -26,7 +26,8 @@ pub struct CustodyHandle {
 }
 
 impl CustodyHandle {
-    /// Creates a handle. `spec` describes the chain. `transport` must deliver each request to [`Custody::response`](crate::Custody::response).
+    /// Creates a handle. `spec` describes the chain. `transport` must deliver each request to
+    /// [`Custody::respond`](crate::Custody::respond).
     pub fn new(
         transport: impl Fn(Request) -> BoxFuture<'static, Option<Response>> + Send + Sync + 'static,
         spec: Arc<Spec>,
@@ -86,7 +87,7 @@ impl CustodyHandle {
         results
     }
 
-    /// Returns what the ledger would answer now for each item of the request, without recording anything.
+    /// Returns the ledger's current verdict on each item of the request, without recording anything.
     pub async fn check(&self, request: slashing::Request) -> Vec<Result<(), Rejection>> {
         let item_count = request.items.len();
         match (self.transport)(Request::Check(request)).await {
@@ -95,11 +96,11 @@ impl CustodyHandle {
         }
     }
 
-    /// Asks the ledger to check and record a request, and returns the ledger's permit.
+    /// Has the ledger check and record a request, and returns the ledger's permit.
     ///
     /// # Errors
-    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed, and nothing is permitted. A refused item is not an error,
-    /// but is listed in [`Permit::refused`].
+    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed, and nothing is permitted. A refused item is not an
+    /// error, but is listed in [`Permit::refused`].
     pub async fn permit(&self, request: slashing::Request) -> Result<Permit, Rejection> {
         match (self.transport)(Request::Permit(request)).await {
             Some(Response::Permit(permit)) => permit,

@@ -77,7 +77,7 @@ pub fn execute<S: Store>(
 /// Like [`execute`], but used once there is proof that the cluster lock was replaced. The last signing epoch of the key shares is then
 /// permanent.
 ///
-/// So `Release`, which normally cancels that last epoch, reports success but changes nothing. `Promise(last)` asks the ledger to sign
+/// So `Release`, which normally cancels that last epoch, reports success but changes nothing. `Promise(last)` requires the ledger to sign
 /// nothing after epoch `last`. It replies `Late` if the shares have already signed in a later epoch.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
@@ -105,7 +105,7 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     }
 }
 
-/// Builds a refusal with this reason: the ledger has already promised to sign nothing after epoch `last`.
+/// Builds the rejection for a ledger that has already promised to sign nothing after epoch `last`.
 fn already_promised(last: Epoch) -> Reply {
     Reply::Refused(format!(
         "the cluster has already been changed, and these key shares expire after epoch {last}. Apply your change to the new cluster \

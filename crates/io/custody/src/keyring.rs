@@ -16,7 +16,7 @@ use slashing::Permit;
 
 use crate::{Error, OrderedMessage, Signer, SignerError, SigningOrder, SigningPermit};
 
-/// The result for each message of an order.
+/// The signing result for each message of a signing order.
 type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 
 /// The key shares of one node, by validator. A share can be added while the keyring is already signing with other shares.
@@ -30,9 +30,9 @@ pub struct Keyring {
 /// A partial signature that a keyring has made, with the curve points computed along the way. No field is secret.
 #[derive(Debug)]
 pub struct OwnSignature {
-    /// The validator.
+    /// The validator that the signature is for.
     pub key: GroupKey,
-    /// The signature.
+    /// The signature in its serialized form.
     pub bytes: SignatureBytes,
     /// The signature as a decoded curve point.
     pub signature: Signature,
@@ -215,7 +215,7 @@ impl Keyring {
     }
 }
 
-/// The fewest signatures that are worth a thread: about five milliseconds of work.
+/// The minimum number of signatures that justifies another thread: about five milliseconds of work.
 const SIGNATURES_PER_THREAD: usize = 16;
 
 /// Spreads a large batch, such as one slot's attestations of thousands of validators, over the processors.

@@ -41,7 +41,7 @@ const MAX_JSON_BYTES: usize = 64 * 1024;
 /// The derivation path in a key share's keystore. Shares are not derived from a seed, but other programs require the field.
 const SHARE_PATH: &str = "m/12381/3600/0/0/0";
 
-/// An encrypted secret key.
+/// An EIP-2335 keystore: a BLS secret key that is encrypted under a password.
 #[derive(Clone, Debug)]
 pub struct Keystore {
     json: Json,
@@ -62,28 +62,28 @@ pub enum Protection {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum KeystoreFault {
-    /// Not the JSON of a keystore.
+    /// The file is not valid keystore JSON.
     Malformed(String),
     /// The keystore uses a version, function or parameter that EIP-2335 does not define.
     Unsupported(String),
     /// Decrypting the keystore would take unreasonable memory or time.
     TooCostly(String),
-    /// The checksum does not match.
+    /// The checksum does not match, so the password is wrong or the file is damaged.
     WrongPassword,
     /// The checksum does not match, and the password begins or ends with whitespace that may be unintended.
     WrongPasswordWithSpace,
-    /// There is nothing in the password file.
+    /// The password file is empty.
     NoPassword,
     /// The decrypted bytes are not a BLS secret key.
     NotAKey,
     /// The decrypted key does not match the public key that the file declares.
     OtherKey {
-        /// The `pubkey` field.
+        /// The public key in the file's `pubkey` field.
         declared: PublicKeyBytes,
         /// The public key of the decrypted secret.
         actual: PublicKeyBytes,
     },
-    /// The system gave no randomness.
+    /// The system's random number generator failed.
     NoRandomness(String),
 }
 
@@ -119,7 +119,7 @@ impl Keystore {
         Ok(Keystore { json })
     }
 
-    /// The file's content.
+    /// Serializes the keystore as the JSON content of its file.
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(&self.json).expect("strings and numbers always serialize")
     }
@@ -127,7 +127,7 @@ impl Keystore {
     /// Encrypts a key share under a password.
     ///
     /// # Errors
-    /// The system gives no random bytes.
+    /// Fails if the system's random number generator fails.
     pub fn encrypt(
         secret: &SecretKey,
         password: &str,
@@ -153,7 +153,7 @@ impl Keystore {
         Ok(secret)
     }
 
-    /// Returns the secret with its public key, which takes far longer to compute than the decryption.
+    /// Decrypts the secret with an already derived key. Also returns its public key, which takes far longer to compute than the decryption.
     fn decrypt_with(&self, key: &Key) -> Result<(SecretKey, PublicKeyBytes), KeystoreFault> {
         let bytes = crypto::decrypt(&self.json.crypto, key)?;
         let secret = SecretKey::from_bytes(&bytes).map_err(|_| KeystoreFault::NotAKey)?;
@@ -169,7 +169,7 @@ impl Keystore {
         self.json.pubkey
     }
 
-    /// Memory that decrypting takes, in bytes.
+    /// Returns the memory needed to decrypt the keystore, in bytes.
     pub fn memory_bytes(&self) -> u64 {
         self.json.crypto.kdf.memory_bytes()
     }

@@ -31,11 +31,11 @@ use crate::Error;
 /// The network and the cluster that a ledger belongs to.
 #[derive(Clone, Debug)]
 pub struct Owner {
-    /// The network.
+    /// The genesis validators root, which identifies the network.
     pub genesis_validators_root: Root,
     /// The hash of the node's cluster lock. The signing history stays valid when the lock changes.
     pub lock_hash: Root,
-    /// The lock's validators.
+    /// The validators in the cluster lock.
     pub validators: Vec<GroupKey>,
 }
 
@@ -124,7 +124,7 @@ impl SqliteStore {
         access::beside(path, ".lock").exists() && matches!(Lock::take(path), Err(Error::LedgerInUse { .. }))
     }
 
-    /// The file.
+    /// Returns the path of the ledger file.
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -33,7 +33,7 @@ pub struct PageRequest {
 /// The signing histories of some validators, with the data that applies to the whole ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
-    /// The network.
+    /// The genesis validators root, which identifies the ledger's network.
     pub genesis_validators_root: Root,
     /// The last epoch in which the key shares may sign, and the number of slots per epoch. `None` if the shares have no last epoch.
     handover: Option<(Epoch, u64)>,
@@ -42,7 +42,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// Reads a page.
+    /// Reads the requested page of signing histories from the ledger.
     pub fn of<S: Store>(ledger: &Ledger<S>, request: PageRequest) -> Page {
         let histories = ledger.export_after(request.after.map(GroupKey)).take(VALIDATORS);
         Page {

@@ -87,7 +87,8 @@ struct LedgerThread<S: Store, F> {
     /// Each validator's *watermark*: the highest epochs and slot that it is known to have signed. A reopened ledger is raised to these
     /// values.
     watermarks: BTreeMap<GroupKey, Watermark>,
-    /// What the ledger held before this process permitted anything.
+    /// Each validator's highest signed epochs and slot that come from other processes, such as an earlier run, rather than from this
+    /// process's permits.
     inherited: Inherited,
     /// The last epoch in which the key shares may sign, if any. A ceremony sets this limit for the handover to new shares. The limit can be
     /// withdrawn.
@@ -133,7 +134,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     /// Handles one message. If the caller no longer waits for the reply, the reply is dropped. The ledger still keeps what it has recorded.
     fn serve(&mut self, message: Message) {
         self.reopen_if_closed();
-        // Tell the ledger the current slot, because the ledger refuses slots in the future.
+        // Pass the current slot to the ledger, because it rejects slots in the future.
         let present = self.present();
         if let Some(ledger) = &mut self.ledger {
             ledger.set_present(present);
@@ -185,7 +186,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
     }
 
-    /// Asks the ledger for a permit. Remembers each validator's highest permitted epochs and slot, in case the ledger has to be reopened.
+    /// Requests a permit from the ledger. Remembers each validator's highest permitted epochs and slot, in case the ledger has to be
+    /// reopened.
     fn permit(&mut self, request: Request) -> Result<Permit, Rejection> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         // The ledger forgets the slashed validators when it is reopened, so set them every time.

@@ -10,19 +10,19 @@
 //!   Consent ────────┼─ exits, registrations, deposits ──► SigningOrder ──► Signer: a remote signer, or a local Keyring
 //!   (no proof) ─────┘  all other messages of duties
 //!
-//!   keystores, parcels ◄──► NodeShares ◄──► KeyCeremony     its inputs are in a CeremonyJournal, encrypted, until the keys are made
-//!   a ceremony's commands ───► handover                     records in the ledger the last epoch in which the old shares may sign
+//!   keystores, share bundles ◄──► NodeShares ◄──► KeyCeremony   its inputs are in a CeremonyJournal, encrypted, until the keys exist
+//!   a ceremony's commands ───► handover                         records in the ledger the last epoch in which the old shares may sign
 //! ```
 //!
-//! **Never here:** this crate opens no socket and performs no duty. The slashing rules are in `slashing`, and the arithmetic of signatures
-//! is in `bls`.
+//! **Never here:** this crate opens no socket and performs no duty. The slashing rules are in `slashing`, and the signature arithmetic is
+//! in `bls`.
 //!
-//! The crate creates an empty ledger only when its caller asks for one. No error or log line contains a secret. `xtask/src/keys.rs` lists
-//! the files of other crates that see a secret key.
+//! The crate creates an empty ledger only when its caller explicitly requests one. No error or log line contains a secret.
+//! `xtask/src/keys.rs` lists the files of other crates that see a secret key.
 //!
 //! Terms: the *ledger file* is the signing history on disk. The file's *owner* is the network and the cluster lock that it belongs to. A
-//! *key share* is this node's part of a validator's *whole key*, which no node ever has. A *parcel* is an encrypted backup of a node's key
-//! shares.
+//! *key share* is this node's part of a validator's *whole key*, which no node ever has. A *share bundle* is an encrypted backup of a
+//! node's key shares.
 //!
 //! Read next: [`SigningOrder`], [`SigningPermit`] and [`Consent`]; then [`request`], [`Custody`], [`SqliteStore`] and the tables in
 //! `ledger_file/schema.rs`; then [`Keyring`], [`Keystore`], [`NodeShares`] and [`KeyCeremony`].

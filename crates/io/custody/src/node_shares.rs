@@ -1,5 +1,5 @@
-//! An opaque container that moves a node's key shares between keystores, ceremonies and encrypted backups (*parcels*). Other crates can
-//! pass the container on, but cannot read the shares.
+//! An opaque container that moves a node's key shares between keystores, ceremonies and encrypted backups (*share bundles*). Other crates
+//! can pass the container on, but cannot read the shares.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -27,8 +27,8 @@ impl From<Vec<SecretKey>> for NodeShares {
     }
 }
 
-/// The secret recovery key in a backup. It decrypts *parcels*, which are encrypted copies of the node's newer key shares. The field is
-/// `None` if the key's file is damaged.
+/// The secret recovery key in a backup. It decrypts *share bundles*, which are encrypted copies of the node's newer key shares. The field
+/// is `None` if the key's file is damaged.
 pub struct RecoverySecret(Option<Identity>);
 
 impl RecoverySecret {

@@ -25,7 +25,7 @@ pub trait Signer: Send + Sync + fmt::Debug {
     /// Returns the validators whose key shares the signer currently has.
     fn validators(&self) -> BTreeSet<GroupKey>;
 
-    /// Whether each message is a request over the network, which can be lost by itself.
+    /// Whether each message is signed through a separate network request, which can be lost independently of the others.
     fn is_remote(&self) -> bool {
         false
     }
@@ -34,7 +34,8 @@ pub trait Signer: Send + Sync + fmt::Debug {
     /// other messages.
     fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>>;
 
-    /// Signs messages whose first request is overdue. A remote signer opens a new connection, because all that it has kept may be dead.
+    /// Signs messages whose first request is overdue. A remote signer opens a new connection, because all of its pooled connections may be
+    /// dead.
     fn sign_again(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
         self.sign(order)
     }
@@ -93,12 +94,12 @@ impl OrderedMessage {
         ordered
     }
 
-    /// The validator.
+    /// Returns the validator whose key share is to sign the message.
     pub fn key(&self) -> GroupKey {
         self.key
     }
 
-    /// The message.
+    /// Returns the message to sign.
     pub fn message(&self) -> &Message {
         &self.message
     }

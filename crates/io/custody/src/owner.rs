@@ -80,7 +80,7 @@ impl Custody {
         self.handle.clone()
     }
 
-    /// Answers a request from an untrusted caller. Returns `None` if the ledger is closed.
+    /// Handles a request from an untrusted caller. Returns `None` if the ledger is closed.
     pub async fn respond(&self, request: Request) -> Option<Response> {
         self.state.clone().respond(request).await
     }
@@ -182,7 +182,7 @@ impl SharedState {
         let mut granted = BTreeSet::new();
         for (duty, items) in by_duty {
             let request = slashing::Request { duty, items };
-            // `PermitToSign` records nothing. Its answer lists the items that the ledger has already recorded and still permits. If the
+            // `PermitToSign` records nothing. Its response lists the items that the ledger has already recorded and still permits. If the
             // request fails, none of the duty's items is added to `granted`, so none is signed.
             if let Some(Ok(permit)) = self.request(|response| Message::PermitToSign(request, response)).await
             {
@@ -192,7 +192,7 @@ impl SharedState {
         granted
     }
 
-    /// Sends the ledger's thread a message, and waits for its answer.
+    /// Sends a message to the ledger's thread, and waits for the response.
     async fn request<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Option<T> {
         let (response, receiver) = oneshot::channel();
         self.requests.send(message(response)).await.ok()?;

@@ -1,7 +1,7 @@
-//! Queries that no duty needs: what blocks include, and what validators hold.
+//! Queries for block contents and validator balances. No duty depends on them.
 //!
-//! Their answers are large, and some providers refuse them. So they go to the healthiest endpoint alone, and count neither for its
-//! health nor for the latency that is watched.
+//! The responses are large, and some providers reject these queries. So they go only to the healthiest endpoint, and affect neither its
+//! health nor its monitored latency.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,15 +22,15 @@ use crate::error::Error;
 
 pub(super) const HEAD_STATE: &str = "/eth/v1/beacon/states/head";
 
-/// Most bytes of a queue, about 300,000 deposits, and the longest wait for it.
+/// The size limit for a response that lists one of the chain's queues (about 300,000 deposits). `QUEUE_TIMEOUT` is its time limit.
 pub(super) const QUEUE_BYTES: usize = 128 << 20;
 pub(super) const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Client {
-    /// What the block of this slot includes. `None` proves nothing; [`Client::contents_at`] tells more.
+    /// Fetches the contents of the block at this slot. `None` does not prove that the slot is empty; use [`Client::contents_at`] for that.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn contents_if_shown(&self, slot: Slot) -> Result<Option<Block>, Error> {
         let block: Block = match self.observe(self.blinded_block_call(slot)).await {
             Err(error) if is_unknown(&error) => return Ok(None),
@@ -50,10 +50,11 @@ impl Client {
         }
     }
 
-    /// Whom the block with this root or slot pays. `None` proves nothing; [`Client::payment_at`] tells more.
+    /// Fetches the payment details of the block with this root or slot. `None` does not prove that there is no such block;
+    /// [`Client::payment_at`] is more conclusive.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn payment_if_shown(&self, id: impl std::fmt::Display) -> Result<Option<BlockPayment>, Error> {
         match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{id}"), Limits::BLOCK)).await {
             Err(error) if is_unknown(&error) => Ok(None),
@@ -61,10 +62,10 @@ impl Client {
         }
     }
 
-    /// The payload that was revealed for the block with this root (Gloas). `None` proves nothing.
+    /// Fetches the payload that was revealed for the block with this root (Gloas). `None` does not prove that no payload was revealed.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn payload_if_shown(&self, block: Root) -> Result<Option<Payload>, Error> {
         #[derive(Deserialize)]
         struct Signed {
@@ -81,19 +82,19 @@ impl Client {
         }
     }
 
-    /// The attestation committees of a slot of this epoch, which is the head's or next to it.
+    /// Fetches the attestation committees of `slot`. Its `epoch` must be the head's epoch or an adjacent one.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn committees(&self, epoch: Epoch, slot: Slot) -> Result<Vec<Committee>, Error> {
         let path = format!("{HEAD_STATE}/committees?epoch={epoch}&slot={slot}");
         self.observe(self.get("committees", path, Limits::DUTIES)).await
     }
 
-    /// The members of an epoch's sync committee, by position.
+    /// Fetches the members of an epoch's sync committee, in committee order.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn sync_committee(&self, epoch: Epoch) -> Result<Vec<ValidatorIndex>, Error> {
         #[derive(Deserialize)]
         struct Entry {
@@ -113,10 +114,10 @@ impl Client {
         Ok(validators)
     }
 
-    /// The withdrawal credentials and balances of the validators with these keys. Unknown keys are left out.
+    /// Fetches the withdrawal credentials and balances of the validators with these keys. Unknown keys are omitted.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// Fails if no endpoint responds.
     pub async fn stakes(&self, keys: &[PublicKeyBytes]) -> Result<BTreeMap<GroupKey, Registered>, Error> {
         let ids = keys.iter().map(PublicKeyBytes::to_string).collect();
         let wanted = ValidatorQuery { state: "head".to_owned(), ids, statuses: Vec::new() };

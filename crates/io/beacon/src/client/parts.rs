@@ -1,6 +1,6 @@
-//! Sends long lists in parts, because a proxy in front of a beacon node limits the size of requests.
+//! Sends long lists in several parts, because a proxy in front of a beacon node may limit the request size.
 //!
-//! A part that is refused as too large is halved, and the rest of the list keeps to that size.
+//! A part that is rejected as too large is halved, and the rest of the list uses the smaller size.
 
 use serde_json::value::RawValue;
 
@@ -10,12 +10,13 @@ use super::endpoint::Endpoint;
 use crate::api::{IndexedFailure, MediaType};
 use crate::error::{Error, Problem};
 
-/// Larger bodies are split without a trial: some proxies close the connection instead of answering. It is half of what nginx
-/// accepts by default.
+/// Bodies above this size are split without first being tried whole, because some proxies close the connection instead of responding. This
+/// is half of nginx's default limit.
 const PART_BYTES: usize = 512 << 10;
 
 impl Client {
-    /// Like `exchange`, for a submission whose body may be a list in JSON. Refused items keep their positions in the whole list.
+    /// Sends a submission to one endpoint, splitting it into several requests if its body is a JSON list that is too large. The indices of
+    /// rejected items refer to the whole list.
     pub(super) async fn submit_in_parts<T>(
         &self,
         endpoint: &Endpoint,
@@ -60,7 +61,7 @@ impl Client {
     }
 }
 
-/// The result of the earlier parts and of the one that begins at this position. The worse one counts.
+/// Merges the result of the earlier parts with that of the part at index `start`. The more severe result wins.
 fn join_results<T>(
     earlier: Option<Result<T, Problem>>,
     mut next: Result<T, Problem>,
@@ -80,14 +81,14 @@ fn join_results<T>(
         Ok(_) => 0,
         Err(problem) if problem.is_duplicate() => 1,
         Err(Problem::Status { code: 400..=499, failures, .. }) if !failures.is_empty() => 2,
-        // The caller tries again only if it is no refusal.
+        // Other errors outrank a rejection, because the caller does not retry a rejection.
         Err(problem) if problem.is_rejection() => 3,
         Err(_) => 4,
     };
     if severity(&next) > severity(&earlier) { next } else { earlier }
 }
 
-/// The items that a beacon node has refused, if it has accepted the others.
+/// Returns the items that a beacon node rejected, if it accepted the rest of the list.
 fn refused_items<T>(result: &mut Result<T, Problem>) -> Option<&mut Vec<IndexedFailure>> {
     match result {
         Err(Problem::Status { code: 400..=499, failures, .. }) if !failures.is_empty() => Some(failures),
@@ -95,7 +96,7 @@ fn refused_items<T>(result: &mut Result<T, Problem>) -> Option<&mut Vec<IndexedF
     }
 }
 
-/// The answers to a query about these items, with at most `size` in a request. An empty list is asked about once.
+/// Runs a query over `items`, with at most `size` items per request, and returns all responses. An empty list is queried once.
 pub(super) async fn query_in_parts<'a, T, R, F: Future<Output = Result<R, Error>>>(
     mut items: &'a [T],
     mut size: usize,
@@ -119,7 +120,7 @@ pub(super) async fn query_in_parts<'a, T, R, F: Future<Output = Result<R, Error>
     Ok(responses)
 }
 
-/// Whether the body, the address or the head of the request was too large (RFC 9110 15.5.14 and 15.5.15, RFC 6585 5).
+/// Whether the request's body, URI or headers were too large (RFC 9110 15.5.14 and 15.5.15, RFC 6585 5).
 fn is_too_large(problem: &Problem) -> bool {
     matches!(problem, Problem::Status { code: 413 | 414 | 431, .. })
 }

@@ -1,4 +1,4 @@
-//! Duties, data and votes of the payload timeliness committee (Gloas).
+//! Client requests for the payload timeliness committee (Gloas): its duties, the data to attest to, and the submission of attestations.
 
 use eth::{
     Epoch, Fork, PayloadAttestationData, PayloadAttestationMessage, PtcDuty, Root, Slot, ValidatorIndex,
@@ -12,11 +12,11 @@ use crate::api::Dependent;
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// The slots of an epoch in which these validators are members of the committee, with the root they depend on.
-    /// Without validators no endpoint is asked, and the root is zero.
+    /// Fetches these validators' payload timeliness committee duties for an epoch, with the dependent root. If there are no validators, no
+    /// request is sent and the root is zero.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// Fails if no endpoint responds.
     pub async fn ptc_duties(
         &self,
         epoch: Epoch,
@@ -35,11 +35,11 @@ impl Client {
         self.first_response(call, read::json).await
     }
 
-    /// What the committee of `slot` votes on; none if no endpoint has seen a block of the slot, for then nobody votes. Some
-    /// beacon nodes also have none until the payload and its blobs are there, or the votes are due.
+    /// Fetches the data that the committee of `slot` attests to. Returns `None` if no endpoint has seen a block for the slot, in which case
+    /// nobody attests. Some beacon nodes also have no data until the payload and its blobs have arrived, or the attestations are due.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// Fails if no endpoint responds.
     pub async fn payload_attestation_data(
         &self,
         slot: Slot,
@@ -77,11 +77,10 @@ impl Client {
         }
     }
 
-    /// Submits votes to all endpoints. An item is accepted if one endpoint accepts it or already has it.
+    /// Submits payload attestations to all endpoints. An item counts as accepted if any endpoint accepts it or already has it.
     ///
     /// # Errors
-    /// [`Error::Rejected`] with the items that every endpoint refused; [`Error::Failed`] when no endpoint could be
-    /// reached.
+    /// [`Error::Rejected`] with the items that every endpoint rejected, or [`Error::Failed`] if no endpoint could be reached.
     pub async fn submit_payload_attestations(
         &self,
         fork: Fork,

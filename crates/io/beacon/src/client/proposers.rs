@@ -13,18 +13,18 @@ use super::gather::gather;
 use crate::api::{MediaType, ProposerPreparation};
 use crate::error::{EndpointFailure, Error, Problem};
 
-/// What a refusal says of the endpoint.
+/// How to interpret an endpoint's rejection of a submission.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rejection {
-    /// It fails.
+    /// The rejection counts against the endpoint's health.
     Fault,
-    /// Nothing: it may have its reasons, which are logged.
+    /// The rejection may be legitimate. It is logged, but does not affect the endpoint's health.
     Excused,
-    /// Nothing: not every beacon node knows the request.
+    /// The rejection is ignored, because not every beacon node supports the request.
     Expected,
 }
 
-/// The result of a submission at each endpoint, in the configured order, with the endpoint's name in logs.
+/// The result of a submission at each endpoint, in the configured order, paired with the endpoint's name as it appears in logs.
 pub type Acknowledgements = Vec<(String, Result<(), Problem>)>;
 
 impl Client {
@@ -39,8 +39,8 @@ impl Client {
         self.send_to_each(&call, Rejection::Fault).await
     }
 
-    /// Sends the fee recipients from Gloas on, when signed preferences ([`Client::submit_proposer_preferences`]) replace them.
-    /// Some beacon nodes go on reading them for the payloads that they build themselves; others refuse them, and rightly.
+    /// Sends the fee recipients from Gloas on, when signed preferences ([`Client::submit_proposer_preferences`]) supersede them. Some
+    /// beacon nodes still use them for locally built payloads. Others legitimately reject them.
     pub async fn prepare_beacon_proposer_since_gloas(&self, preparations: &[ProposerPreparation]) {
         let path = "/eth/v1/validator/prepare_beacon_proposer";
         let config = &self.inner.config;
@@ -63,8 +63,8 @@ impl Client {
         self.send_to_each(&call.with_fork(fork), Rejection::Fault).await
     }
 
-    /// Tells builders through every endpoint which proposers will ask them for a payload. They may also do without, and older
-    /// beacon nodes do not know the request.
+    /// Notifies builders, through every endpoint, of the proposers that will request a payload from them. This is best effort: builders can
+    /// work without it, and older beacon nodes do not support the request.
     pub async fn submit_builder_preferences(&self, fork: Fork, preferences: &[BuilderPreferencesEntry]) {
         let path = "/eth/v1/validator/builder_preferences";
         let config = &self.inner.config;
@@ -75,12 +75,11 @@ impl Client {
         self.send_to_each(&call, Rejection::Excused).await;
     }
 
-    /// Sends the validators' registrations to every endpoint, which forwards them to its builders. An endpoint without
-    /// builders answers with an error, so the result does not affect its health. An endpoint with builders answers when
-    /// they have answered.
+    /// Sends the validators' registrations to every endpoint, which forwards them to its builders. An endpoint without builders returns an
+    /// error, so the result does not affect its health. An endpoint with builders responds only after they have responded.
     ///
     /// # Errors
-    /// When no endpoint accepts them.
+    /// Fails if no endpoint accepts the registrations.
     pub async fn register_validators(
         &self,
         registrations: &[SignedValidatorRegistration],
@@ -101,8 +100,8 @@ impl Client {
         Err(Error::Failed { request, failures: acknowledgements.into_iter().filter_map(failed).collect() })
     }
 
-    /// Submits to all endpoints in parallel. Returns when each has answered or timed out. Once one has accepted, those that are known to
-    /// be silent are not waited for; their requests go on in the background.
+    /// Submits to all endpoints in parallel, and returns once each has responded or timed out. After one has accepted, it stops waiting for
+    /// endpoints that are known to be unresponsive; their requests continue in the background.
     async fn send_to_each(&self, call: &Call, rejection: Rejection) -> Acknowledgements {
         let endpoints = self.receivers();
         let started = Instant::now();

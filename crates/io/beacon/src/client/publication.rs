@@ -1,8 +1,8 @@
-//! Publishes blocks, and since Gloas their payloads. A late one is lost.
+//! Publishes blocks and, since Gloas, their payloads. Either is lost if it is published late.
 //!
-//! All endpoints get the block in parallel, and each has the whole time of the duty to accept it: some beacon nodes ask
-//! builders before they answer, and stop when the connection closes. Failed endpoints are retried until a preferred one
-//! has the block. An endpoint that refuses SSZ gets JSON.
+//! The block goes to all endpoints in parallel, and each may take until the end of the duty to accept it, because some beacon nodes query
+//! builders before they respond, and abort if the connection closes. Failed endpoints are retried until a preferred one has the block. An
+//! endpoint that rejects SSZ gets JSON.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -27,28 +27,28 @@ use crate::api::{
 };
 use crate::error::{Error, Problem};
 
-/// The pause between two questions whether an endpoint has a block or a payload.
+/// The interval for polling whether an endpoint has a block or a payload.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long another node of the cluster may take to publish a payload.
 const FROM_OTHERS: Duration = Duration::from_millis(1_500);
 /// How long a beacon node may take to import a block that it has begun to receive from the network.
 const IMPORT: Duration = Duration::from_secs(1);
-/// The same for a payload, which its execution client has to run.
+/// How long a beacon node may take to import a payload, which its execution client has to execute.
 const PAYLOAD_IMPORT: Duration = Duration::from_millis(1_500);
 
 const VALIDATION_QUERY: &str = "?broadcast_validation=";
 
 pub(super) type PublicationObserver = Arc<dyn Fn(usize, Result<(), &Problem>) + Send + Sync>;
 
-/// How an endpoint has come to have a block or a payload.
+/// How a block or a payload reached an endpoint.
 enum Delivery {
-    /// It has accepted the request, or called it a duplicate.
+    /// The endpoint accepted the request, or reported a duplicate.
     Accepted,
-    /// The request has failed like this, but the endpoint has it anyway.
+    /// The request failed with this problem, but the endpoint has the block or payload anyway.
     Despite(Problem),
 }
 
-/// How strictly validator clients want the block of a slot to be checked before it is broadcast.
+/// The broadcast validation level that validator clients requested for a slot's block.
 #[derive(Default)]
 pub(crate) struct RequestedValidation {
     slot: Slot,
@@ -61,19 +61,20 @@ struct Publication {
     ssz: Call,
     /// Whether it is a blinded block, which the beacon node only hands to a relay.
     is_for_relay: bool,
-    /// Whether the request has all data. Otherwise, a healthy beacon node rejects it if it lacks the relay or the blobs.
+    /// Whether the request contains all the data. If not, even a healthy beacon node rejects it when it does not have the relay or the
+    /// blobs.
     is_complete: bool,
-    /// Encoded only if an endpoint needs it, because a block's JSON is expensive.
+    /// The request in JSON. It is only encoded if an endpoint needs it, because encoding a block as JSON is expensive.
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
-    /// The end of the duty.
+    /// The end of the duty. No request starts after this time.
     until: Instant,
-    /// Cancelled when one of the judges has the block.
+    /// Cancelled once an authoritative endpoint (see `authoritative_endpoints`) has the block.
     done: CancellationToken,
     /// Cancelled when any endpoint has the block.
     taken: CancellationToken,
 }
 
-/// What is published, by the root of the block.
+/// Identifies the block or payload that is being published, by its block root.
 #[derive(Clone, Copy)]
 enum Published {
     Block(Root),
@@ -81,19 +82,20 @@ enum Published {
 }
 
 impl Client {
-    /// Requests how strictly the block of this slot is checked before it is broadcast. The strictest request counts. It
-    /// also applies to later blocks until one of them has its own request, because other nodes of the cluster may
-    /// publish the block before our validator client submits it.
+    /// Records the broadcast validation level that a validator client requested for this slot's block. The strictest request wins. The
+    /// level also applies to later blocks until one has its own request, because other nodes of the cluster may publish a block before our
+    /// validator client submits it.
     pub fn request_validation(&self, slot: Slot, level: Option<BroadcastValidation>) {
         let mut requested = self.inner.validation.lock();
         let of_others = if requested.slot == slot { requested.level } else { None };
         *requested = RequestedValidation { slot, level: of_others.max(level) };
     }
 
-    /// The same client, which reports by position whether each endpoint has accepted a block or a payload, or has failed to. A failure
-    /// counts even if the endpoint got a peer's copy. Nothing is reported if an error may only mean that a peer was first.
+    /// Returns a clone of this client that reports to `observer`, by endpoint position, whether each endpoint accepted a block or a
+    /// payload. A failure is reported even if the endpoint received a peer's copy. Nothing is reported for an error that may just mean that
+    /// a peer published first.
     ///
-    /// A report can come after the submission has returned.
+    /// A report can arrive after the submission has returned.
     pub fn observing_publications(
         &self,
         observer: impl Fn(usize, Result<(), &Problem>) + Send + Sync + 'static,
@@ -113,11 +115,11 @@ impl Client {
         self.publish(self.block(block, until)).await
     }
 
-    /// Submits the signed payload of a block of Gloas as [`Client::submit_block`] does the block, and after it. Without its
-    /// blobs it waits for a moment more, because another node of the cluster has them and publishes it too.
+    /// Submits the signed payload of a Gloas block, in the same way as [`Client::submit_block`], once a beacon node has the block. If the
+    /// payload comes without its blobs, this first waits briefly for the cluster node that has them to publish it.
     ///
     /// # Errors
-    /// When no endpoint accepts or has the payload by then.
+    /// Fails if no endpoint accepts or has the payload by `until`.
     pub async fn submit_payload(&self, payload: &SignedOwnPayload, until: Instant) -> Result<(), Error> {
         let published = Published::PayloadOf(payload.payload().block_root());
         let has_blobs = payload.payload().has_blobs();
@@ -130,7 +132,7 @@ impl Client {
         let body = payload.to_ssz().into();
         let mut headers = vec![(BLOBS_INCLUDED, has_blobs.to_string())];
         if has_blobs {
-            // Older beacon nodes ask instead whether the payload is blinded, and take the same body.
+            // Older beacon nodes expect a header for whether the payload is blinded instead, but accept the same body.
             headers.push((PAYLOAD_BLINDED, false.to_string()));
         }
         let ssz = Call { headers, ..Call::submit(config, "submit_payload", path, MediaType::Ssz, body) };
@@ -140,7 +142,7 @@ impl Client {
         self.publish(Publication { is_complete: has_blobs, ..publication }).await
     }
 
-    /// Waits until a beacon node has the block of a payload: it would refuse the payload before.
+    /// Waits until a beacon node has the payload's block, because it would reject the payload before then.
     async fn wait_for_block(&self, block: Root, until: Instant) {
         let mut published = self.inner.published_block.subscribe();
         loop {
@@ -151,7 +153,7 @@ impl Client {
         }
     }
 
-    /// Whether an endpoint gets it from the network soon.
+    /// Waits briefly for an endpoint to receive the block or payload from the network, and returns whether one did.
     async fn comes_from_others(&self, published: Published, until: Instant) -> bool {
         let end = until.min(Instant::now() + FROM_OTHERS);
         loop {
@@ -207,13 +209,13 @@ impl Client {
         level.map(|level| format!("{VALIDATION_QUERY}{}", level.name())).unwrap_or_default()
     }
 
-    /// The builder of this block, if it was produced here.
+    /// Returns the URL of this block's builder, if the block was produced through this client.
     fn builder_url(&self, block: Root) -> Option<String> {
         let builders = self.inner.builders.lock();
         builders.iter().find(|builder| builder.block == block).map(|builder| builder.url.clone())
     }
 
-    /// Retries until the endpoint has the block, a judge has accepted it, or the duty is over.
+    /// Retries until this endpoint has the block, an authoritative endpoint has accepted it, or the duty is over.
     async fn publish_until_accepted(
         &self,
         endpoint: &Arc<Endpoint>,
@@ -280,8 +282,8 @@ impl Client {
         Err(last_problem)
     }
 
-    /// `lasting_problem` is an unclear error that went on while the endpoint lacked the block. It counts only now, because the endpoint
-    /// has imported the block after all, so the block was valid.
+    /// Reports a delivery to the publication observer. `lasting_problem` is an ambiguous error that persisted while the endpoint did not
+    /// have the block. It counts as a failure only now, because the endpoint's import proves that the block was valid.
     fn report_delivery(
         &self,
         endpoint: &Endpoint,
@@ -305,9 +307,8 @@ impl Client {
         }
     }
 
-    /// Sends the block once. If there is no answer, it also sends it on a second connection, because a reused one may
-    /// be dead. Both requests run as tasks to the end, because a beacon node may stop processing when a request is
-    /// cancelled.
+    /// Makes one attempt to send the block. If there is no response, it sends a hedged request on a second connection, because a reused one
+    /// may be dead. Both requests run to completion as tasks, because a beacon node may stop processing a cancelled request.
     async fn try_publish(
         &self,
         retried: &RetriedRequest<'_>,
@@ -333,7 +334,7 @@ impl Client {
         retried.send(request(), hedge, |_| true).await
     }
 
-    /// Sends one request and interprets the answer.
+    /// Sends one publication request and interprets the response.
     async fn send_block(
         &self,
         endpoint: &Endpoint,
@@ -376,14 +377,15 @@ impl Client {
             return Ok(Delivery::Despite(problem));
         }
         let refused = Err(problem);
-        // Only now: a beacon node that already has the block works, whatever it answered.
+        // Record the failure only now: a beacon node that already has the block is working, whatever it responded.
         self.note_submission(endpoint, &refused);
         refused
     }
 
-    /// Posts a block or a payload. If the endpoint cannot make the strict check that a validator client wants, it gets the usual one.
+    /// Posts a block or a payload. If the endpoint does not support the broadcast validation level that a validator client requested, this
+    /// falls back to the default level.
     ///
-    /// Nimbus answers 500 to every level but `gossip`. A block that fails the check gets 400, and is never sent with a laxer one.
+    /// Nimbus returns 500 for every level except `gossip`. A block that fails validation gets 400, and is never resent with a laxer level.
     async fn post_publication(
         &self,
         limit: Duration,
@@ -405,7 +407,7 @@ impl Client {
         self.exchange_within(limit, endpoint, &usual, &accepted).await
     }
 
-    /// Whether this endpoint has it within the time of an import.
+    /// Polls this endpoint for up to `import`, and returns whether it has the block or payload by then.
     async fn imports_in_time(&self, endpoint: &Endpoint, published: Published, import: Duration) -> bool {
         let end = Instant::now() + import;
         while !self.has_published(endpoint, published).await {
@@ -417,7 +419,7 @@ impl Client {
         true
     }
 
-    /// Whether a preferred endpoint has it. The callers ask again after a pause, so a slow endpoint is waited for no longer than that.
+    /// Whether any preferred endpoint has the block or payload. Callers poll, so this waits at most one poll interval for a slow endpoint.
     async fn any_has(&self, published: Published) -> bool {
         let preferred = self.order().preferred;
         let timeout = |responses: &[Option<bool>]| {
@@ -430,7 +432,7 @@ impl Client {
         gather(requests, timeout).await.contains(&Some(true))
     }
 
-    /// Whether this endpoint has it.
+    /// Queries whether this endpoint has the block or payload.
     async fn has_published(&self, endpoint: &Endpoint, published: Published) -> bool {
         #[derive(Deserialize)]
         struct Header {
@@ -470,7 +472,8 @@ fn other_encoding(media: MediaType) -> MediaType {
 }
 
 impl Publication {
-    /// Whether no working beacon node responds like this, even if it has a peer's copy or finds the block invalid.
+    /// Whether the problem proves that the endpoint is faulty. A working beacon node never responds like this, even if it has a peer's copy
+    /// or finds the block invalid.
     fn is_failure(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { code: 401 | 403 | 413, .. } => true,
@@ -479,7 +482,7 @@ impl Publication {
         }
     }
 
-    /// Whether this is a failure if it goes on for longer than the import of a peer's copy.
+    /// Whether the problem counts as a failure if it lasts longer than importing a peer's copy would take.
     fn is_failure_if_lasting(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { message, .. } => self.is_complete && !may_be_importing(message),

@@ -1,4 +1,5 @@
-//! The chain's queues of deposits, exits, withdrawals and consolidations. They are asked like the queries of `observation.rs`.
+//! Queries for the chain's deposit, exit, withdrawal and consolidation queues. Like those in `observation.rs`, they go only to the
+//! healthiest endpoint.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +14,13 @@ use super::observation::{HEAD_STATE, QUEUE_BYTES, QUEUE_TIMEOUT};
 use crate::api::{Validator, ValidatorEntry};
 use crate::error::Error;
 
-/// A deposit that waits to be credited.
+/// A deposit in the chain's queue that has not been credited yet.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub struct PendingDeposit {
-    /// What was paid.
+    /// The deposit's data, including its amount.
     #[serde(flatten)]
     pub data: DepositData,
-    /// The slot of its block, which has to be finalized first.
+    /// The slot of the deposit's block, which must be finalized before the deposit is credited.
     #[serde(default, deserialize_with = "eth::optional::or_default")]
     pub slot: Slot,
 }
@@ -27,12 +28,12 @@ pub struct PendingDeposit {
 /// A partial withdrawal that the owner has requested.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub struct PendingWithdrawal {
-    /// The validator.
+    /// The validator to withdraw from.
     pub validator_index: ValidatorIndex,
     /// The amount in Gwei.
     #[serde(with = "eth::quoted_u64")]
     pub amount: u64,
-    /// The epoch from which it is paid.
+    /// The first epoch in which the withdrawal can be paid.
     pub withdrawable_epoch: Epoch,
 }
 
@@ -41,49 +42,49 @@ pub struct PendingWithdrawal {
 pub struct PendingConsolidation {
     /// The validator that exits.
     pub source_index: ValidatorIndex,
-    /// The validator that gets its stake.
+    /// The validator that receives the source validator's stake.
     pub target_index: ValidatorIndex,
 }
 
 impl Client {
-    /// The deposits that wait to be credited, in their order.
+    /// Fetches the pending deposits, in queue order.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn pending_deposits(&self) -> Result<Vec<PendingDeposit>, Error> {
         self.fetch_queue("pending_deposits", "pending_deposits").await
     }
 
-    /// The partial withdrawals that wait, in their order.
+    /// Fetches the pending partial withdrawals, in queue order.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn pending_withdrawals(&self) -> Result<Vec<PendingWithdrawal>, Error> {
         self.fetch_queue("pending_partial_withdrawals", "pending_partial_withdrawals").await
     }
 
-    /// The consolidations that wait, in their order.
+    /// Fetches the pending consolidations, in queue order.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn pending_consolidations(&self) -> Result<Vec<PendingConsolidation>, Error> {
         self.fetch_queue("pending_consolidations", "pending_consolidations").await
     }
 
-    /// All validators of the chain that are exiting. No route tells the end of the exit queue, but their last epochs show it.
+    /// Fetches all exiting validators on the chain. No route returns the end of the exit queue, but their exit epochs reveal it.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn exiting_validators(&self) -> Result<Vec<Validator>, Error> {
         let listed: Vec<ValidatorEntry> =
             self.fetch_queue("validators", "validators?status=active_exiting").await?;
         Ok(listed.into_iter().map(Validator::from).collect())
     }
 
-    /// The chain's constants by name, as far as they are text.
+    /// Fetches the chain's spec constants by name, omitting those whose values are not strings.
     ///
     /// # Errors
-    /// When the healthiest endpoint does not tell.
+    /// Fails if the request to the healthiest endpoint fails.
     pub async fn constants(&self) -> Result<BTreeMap<String, String>, Error> {
         let reported: BTreeMap<String, Value> =
             self.observe(self.get("spec", "/eth/v1/config/spec", Limits::SPEC)).await?;

@@ -1,4 +1,5 @@
-//! The order in which endpoints are asked. The caller sets it, and the client only moves back an endpoint whose last request has failed.
+//! The order in which endpoints are queried. The caller sets the ranking. The client's only change is to move an endpoint down if its last
+//! request failed.
 
 use std::sync::Arc;
 
@@ -7,16 +8,16 @@ use super::config::ClientConfig;
 use super::endpoint::Endpoint;
 use super::health::State;
 
-/// The endpoints by their positions in the configuration, the best first.
+/// The order of preference among the endpoints, best first. Each is identified by its position in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ranking {
-    /// Those that are asked.
+    /// The endpoints that are normally queried.
     pub preferred: Vec<usize>,
-    /// Those that are asked only when all preferred ones have failed by their own fault.
+    /// The endpoints that are queried only after all preferred ones have failed through their own fault.
     pub reserve: Vec<usize>,
-    /// Those of the reserve that are on another fork. They get submissions, and only the queries that name them.
+    /// The reserve endpoints that are on another fork. They still get submissions, but only the queries that target them explicitly.
     pub contradicted: Vec<usize>,
-    /// Whether the spares are used like the others.
+    /// Whether the spare endpoints are in use like the others, instead of being idle.
     pub needs_spares: bool,
 }
 
@@ -41,20 +42,21 @@ pub(super) fn first_spare(config: &ClientConfig) -> usize {
     config.endpoints.len().saturating_sub(config.spares).max(1)
 }
 
-/// The endpoints for one request. There is always a preferred one.
+/// The endpoints to try for one request, in order. There is always at least one preferred endpoint.
 pub(super) struct Order {
     pub(super) preferred: Vec<Arc<Endpoint>>,
     pub(super) reserve: Vec<Arc<Endpoint>>,
 }
 
 impl Client {
-    /// The same client, whose queries, event streams and fee recipients go only to the endpoint at this position of
+    /// Returns a clone of this client whose queries, event streams and fee recipients go only to the endpoint at this position in
     /// [`Client::endpoints`].
     pub fn at(&self, position: usize) -> Client {
         Client { only: Some(position), ..self.clone() }
     }
 
-    /// Asks the endpoints in this order from now on. A ranking is ignored unless it names each endpoint once and prefers one.
+    /// Sets the order in which endpoints are queried. The ranking is ignored unless it lists each endpoint exactly once and prefers at
+    /// least one.
     pub fn rank(&self, ranking: Ranking) {
         let mut named = [ranking.preferred.as_slice(), &ranking.reserve].concat();
         named.sort_unstable();
@@ -67,7 +69,8 @@ impl Client {
         }
     }
 
-    /// Has the chain of each idle spare checked before its next request. Nothing else would show that it has missed a fork.
+    /// Makes the client verify each idle spare endpoint's chain again before its next request. Nothing else would reveal that a spare has
+    /// missed a fork.
     pub fn recheck_idle_spares(&self) {
         let idle = self.inner.endpoints.iter().filter(|endpoint| self.is_idle(endpoint.position));
         for spare in idle {
@@ -75,7 +78,7 @@ impl Client {
         }
     }
 
-    /// The positions of the endpoints in the order in which they are asked now, and last the contradicted ones.
+    /// Returns the endpoints' positions in the current query order, followed by the endpoints that are on another fork.
     pub fn positions(&self) -> Vec<usize> {
         let mut positions: Vec<usize> = self.ranked().iter().map(|endpoint| endpoint.position).collect();
         let rest = self.receivers().into_iter().map(|endpoint| endpoint.position);
@@ -83,7 +86,7 @@ impl Client {
         positions
     }
 
-    /// Whether the endpoint is a spare that is not needed.
+    /// Whether the endpoint is a spare that is not currently in use.
     pub fn is_idle(&self, position: usize) -> bool {
         self.inner.ranking.borrow().is_idle(position, &self.inner.config)
     }
@@ -93,7 +96,7 @@ impl Client {
         self.until_ranked(|ranking| ranking.is_idle(position, &self.inner.config) == is_idle).await;
     }
 
-    /// Waits until the endpoint is not preferred. That never happens to the only endpoint of a client.
+    /// Waits until the endpoint is no longer preferred. Never returns if the client has only this endpoint.
     pub(super) async fn until_demoted(&self, position: usize) {
         self.until_ranked(|ranking| self.only.is_none() && !ranking.preferred.contains(&position)).await;
     }
@@ -119,7 +122,7 @@ impl Client {
         Order { preferred: by_health(&ranking.preferred), reserve }
     }
 
-    /// All endpoints but the contradicted ones, in the order in which to ask them.
+    /// Returns the endpoints in query order, excluding those on another fork.
     pub(crate) fn ranked(&self) -> Vec<Arc<Endpoint>> {
         let Order { preferred, reserve } = self.order();
         [preferred, reserve].concat()
@@ -131,15 +134,16 @@ impl Client {
         self.inner.endpoints.iter().filter(is_meant).cloned().collect()
     }
 
-    /// The positions of the endpoints whose answer to a publication is final. One that lacks the head may accept what it cannot check.
+    /// Returns the positions of the endpoints whose response to a publication is final: the preferred ones that have the chain head, or all
+    /// preferred ones if none has it. An endpoint without the head may accept a block that it cannot verify.
     pub(super) fn authoritative_endpoints(&self) -> Vec<usize> {
         let preferred = self.order().preferred.into_iter().map(|endpoint| endpoint.position);
         let (behind, current): (Vec<_>, Vec<_>) = preferred.partition(|at| self.lacks_head(*at));
         if current.is_empty() { behind } else { current }
     }
 
-    /// Shows in the metrics whether the first configured endpoint is out of use. A caller that watches the endpoints decides that alone,
-    /// so that one failed request raises no alarm.
+    /// Updates the metric that shows whether a fallback is used instead of the first configured endpoint. If the caller monitors the
+    /// endpoints, only its ranking counts, so that a single failed request raises no alert.
     pub(super) fn show_use_of_first(&self) {
         let is_failing = !self.is_watched() && self.inner.endpoints[0].state() != State::Healthy;
         let is_demoted = !self.inner.ranking.borrow().preferred.contains(&0);

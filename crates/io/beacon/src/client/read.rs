@@ -1,4 +1,4 @@
-//! Decodes answers. Invalid ones result in a [`Problem`] that says what is wrong.
+//! Decodes beacon node responses. An invalid response results in a [`Problem`] that describes what is wrong.
 
 use eth::{Fork, Genesis, UnknownFork, UnsupportedFork};
 use reqwest::header::CONTENT_TYPE;
@@ -8,7 +8,7 @@ use super::call::ApiResponse;
 use crate::api::{Data, MediaType};
 use crate::error::Problem;
 
-/// A JSON answer of any shape.
+/// Decodes a JSON response of any shape.
 pub(crate) fn json<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Problem> {
     if media_type(response) == Some(MediaType::Ssz) {
         return Err(Problem::Malformed("expected JSON, got SSZ".to_owned()));
@@ -16,12 +16,12 @@ pub(crate) fn json<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Pro
     serde_json::from_slice(&response.body).map_err(|error| not_json(response, &error))
 }
 
-/// A JSON answer in the plain envelope.
+/// Decodes a JSON response and returns its `data` field.
 pub(crate) fn data<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Problem> {
     json::<Data<T>>(response).map(|envelope| envelope.data)
 }
 
-/// The encoding of an answer; JSON if it does not name one.
+/// Returns a response's encoding, which defaults to JSON if there is no content type.
 pub(crate) fn media_type(response: &ApiResponse) -> Option<MediaType> {
     match response.headers.get(CONTENT_TYPE) {
         None => Some(MediaType::Json),
@@ -38,17 +38,17 @@ pub(crate) fn genesis(response: &ApiResponse) -> Result<Genesis, Problem> {
     data(response)
 }
 
-/// The fork of an answer, by its name.
+/// Parses the fork name in a response.
 pub(crate) fn fork(name: &str) -> Result<Fork, Problem> {
     name.parse().map_err(|error: UnknownFork| Problem::UnsupportedFork(error.to_string()))
 }
 
-/// A known fork whose containers are not supported.
+/// Returns the problem for a known fork whose containers are not supported.
 pub(crate) fn unsupported(error: UnsupportedFork) -> Problem {
     Problem::UnsupportedFork(error.to_string())
 }
 
-/// An invalid part of an answer.
+/// Returns the problem for a response with an invalid part.
 pub(crate) fn malformed(error: impl std::fmt::Display) -> Problem {
     Problem::Malformed(error.to_string())
 }

@@ -1,7 +1,7 @@
-//! Notes the results of requests, and decides which of them the log gets.
+//! Records the results of requests, and decides which of them to log.
 //!
-//! A running node judges its beacon nodes and logs each change of their conditions. The client then warns only of what no condition
-//! explains: a kind of submission that a healthy endpoint keeps refusing. Without such a caller it warns once of each kind of trouble.
+//! A running node assesses its beacon nodes and logs every change in their condition. The client then warns only about what no condition
+//! explains: a kind of submission that a healthy endpoint keeps rejecting. Without such a caller, it warns once about each kind of problem.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -11,10 +11,10 @@ use super::endpoint::Endpoint;
 use super::health::State;
 use crate::error::Problem;
 
-/// Slots within which the caller has judged an endpoint that fails.
+/// The caller is expected to report a failing endpoint within this many slots, so the client delays its own warning that long.
 const REPORTED_WITHIN_SLOTS: u32 = 3;
 
-/// For so many slots a problem can be the cause of a new condition.
+/// A problem is recent enough to be given as the cause of an endpoint's new condition for this many slots.
 const RECENT_SLOTS: u32 = 4;
 
 impl Client {
@@ -28,25 +28,25 @@ impl Client {
         self.inner.is_watched.load(Ordering::Relaxed)
     }
 
-    /// Notes whether the caller has logged that the endpoint is not healthy. Its failures cause no warnings meanwhile.
+    /// Records whether the caller has logged the endpoint as unhealthy. While it has, the endpoint's failures cause no warnings.
     pub fn set_unwell(&self, position: usize, is_unwell: bool) {
         self.inner.endpoints[position].warnings.lock().is_unwell = is_unwell;
     }
 
-    /// Whether the log already says of each endpoint in use that it is not healthy.
+    /// Whether every endpoint in use has already been logged as unhealthy.
     pub fn are_all_unwell(&self) -> bool {
         let mut in_use = self.inner.endpoints.iter().filter(|endpoint| !self.is_idle(endpoint.position));
         in_use.all(|endpoint| endpoint.warnings.lock().is_unwell)
     }
 
-    /// What has been wrong with the endpoint in the last slots.
+    /// Returns the endpoint's problem from the last few slots, if any.
     pub fn problem_at(&self, position: usize) -> Option<Problem> {
         let age_max = RECENT_SLOTS * self.slot_duration();
         self.inner.endpoints[position].health.lock().problem(Instant::now(), age_max)
     }
 
-    /// Notes whether a kind of request has failed at an endpoint, and returns whether the log should warn of that. It should once
-    /// until the next success, and not for one of several endpoints while its condition may still come to explain the failure.
+    /// Records whether a kind of request failed at an endpoint, and returns whether to log a warning. There is at most one warning until
+    /// the next success. With several endpoints, it is delayed while the caller may still report a condition that explains the failure.
     pub fn should_warn(&self, position: usize, request: &'static str, has_failed: bool) -> bool {
         let timeout = if self.is_watched() && self.has_several() {
             REPORTED_WITHIN_SLOTS * self.slot_duration()
@@ -84,7 +84,7 @@ impl Client {
         if may_be_another {
             endpoint.forget_network();
         }
-        // The caller judges once a slot, and so not before genesis.
+        // The caller assesses the endpoints once per slot, so it does not do so before genesis.
         let has_begun = || self.inner.genesis.read().is_none_or(|genesis| genesis.genesis_time <= now_s());
         if state == before || (self.is_watched() && has_begun()) {
             return;
@@ -105,8 +105,8 @@ impl Client {
         }
     }
 
-    /// Counts a request that has ended. The failure of a named endpoint does not count while another one works, because the metrics
-    /// are about the requests that no endpoint serves.
+    /// Records a finished request in the metrics. If the request targeted one endpoint, its failure is not counted while another endpoint
+    /// is healthy, because the metrics track requests that no endpoint can serve.
     pub(super) fn count_finished(&self, request: &'static str, started: Instant, has_failed: bool) {
         let works = |position: usize| {
             self.only.is_some_and(|only| only != position)

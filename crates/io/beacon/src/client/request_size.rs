@@ -1,4 +1,4 @@
-//! Tests whether a request of a block's size reaches an endpoint. A proxy before a beacon node often takes only 1 MiB.
+//! Tests whether a block-sized request reaches an endpoint. A proxy in front of a beacon node often accepts only 1 MiB.
 
 use std::time::Duration;
 
@@ -7,14 +7,15 @@ use super::call::{ApiResponse, Call, Limits};
 use super::observation::HEAD_STATE;
 use crate::error::Problem;
 
-/// The size of ten blobs. It exceeds that usual limit, and occupies a slow uplink only briefly.
+/// The size of the test request: ten blobs. It exceeds the common 1 MiB proxy limit, but occupies a slow uplink only briefly.
 const TEST_BYTES: usize = 10 * (128 << 10);
 
-/// Longest wait for the answer.
+/// The timeout for the test request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// Asks the endpoint at this position for one validator, in a request that is padded with spaces. `None` if its answer shows nothing.
+    /// Tests whether the endpoint at this position accepts large requests, by sending a validator query padded with spaces. Returns `None`
+    /// if the result is inconclusive.
     pub async fn takes_large_requests(&self, position: usize) -> Option<bool> {
         let body = format!(r#"{{{}"ids":["0"]}}"#, " ".repeat(TEST_BYTES));
         let path = format!("{HEAD_STATE}/validators");

@@ -1,7 +1,7 @@
-//! Queries about what the chain has paid: the reward routes, and the headers and duties that they are read with.
+//! Queries for the rewards that the chain has paid, and for the headers and duties needed to interpret them.
 //!
-//! No duty needs them, and a beacon node may have to load an old state for one. So they go to one healthy endpoint that is no spare,
-//! and count neither for its health nor for the latency that is watched.
+//! No duty depends on these queries, and a beacon node may have to load an old state to serve one. So they go to a single healthy endpoint
+//! that is not a spare, and affect neither its health nor its monitored latency.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -25,46 +25,47 @@ use crate::error::{Error, Problem};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// No reward or penalty is larger than the largest stake, in Gwei.
+/// The upper bound on any reward or penalty, in Gwei: the maximum stake of a validator.
 const LARGEST_AMOUNT: i64 = 2_048_000_000_000;
 
 /// Validators per request. Their indices take 400 KiB.
 const VALIDATORS_PER_POST: usize = 40_000;
 
-/// One beacon node that is asked about rewards.
+/// A handle for querying one beacon node for rewards.
 #[derive(Clone)]
 pub struct RewardSource {
     client: Client,
     endpoint: Arc<Endpoint>,
 }
 
-/// A block's place in the chain, and its proposer.
+/// A block's position in the chain, and its proposer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub struct BlockPlace {
-    /// Its slot.
+    /// The block's slot.
     pub slot: Slot,
-    /// Its proposer.
+    /// The block's proposer.
     pub proposer_index: ValidatorIndex,
-    /// The root of its parent.
+    /// The root of the parent block.
     pub parent_root: Root,
-    /// The root of the state after it.
+    /// The root of the block's post-state.
     #[serde(default, deserialize_with = "root_if_valid")]
     pub state_root: Option<Root>,
 }
 
-/// What one attestation is paid, in Gwei. Penalties are negative.
+/// The reward for one attestation, in Gwei. Penalties are negative.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct AttestationReward {
-    /// For the correct head, in the next block.
+    /// The reward for attesting to the correct head, if included in the next block.
     #[serde(deserialize_with = "gwei")]
     pub head: i64,
-    /// For the correct target.
+    /// The reward for attesting to the correct target.
     #[serde(deserialize_with = "gwei")]
     pub target: i64,
-    /// For the correct source, within five slots.
+    /// The reward for attesting to the correct source, if included within five slots.
     #[serde(deserialize_with = "gwei")]
     pub source: i64,
-    /// The penalty for a missed target after a time without finality. The Beacon API leaves its sign open, and older beacon nodes omit it.
+    /// The penalty for a missed target after a period without finality. The Beacon API does not specify its sign, and older beacon nodes
+    /// omit it.
     #[serde(default, deserialize_with = "gwei_or_zero")]
     pub inactivity: i64,
 }
@@ -72,14 +73,15 @@ pub struct AttestationReward {
 /// The attestation rewards of one epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AttestationRewards {
-    /// What a perfect attestation is paid, by effective balance in Gwei. Prysm lists only balances up to 32 ETH that the validators have.
+    /// The reward for a perfect attestation, by effective balance in Gwei. Prysm lists only the balances that the validators have, up to 32
+    /// ETH.
     pub ideal: BTreeMap<u64, AttestationReward>,
-    /// What each validator is paid.
+    /// The reward that each validator actually received.
     pub paid: BTreeMap<ValidatorIndex, AttestationReward>,
 }
 
 impl Client {
-    /// The beacon nodes that may be asked about rewards now, the best first.
+    /// Returns the beacon nodes that can currently be queried for rewards, best first.
     pub fn reward_sources(&self) -> Vec<RewardSource> {
         let spare = first_spare(&self.inner.config);
         let fit = self.ranked().into_iter().filter(|it| it.position < spare && it.state() == State::Healthy);
@@ -97,7 +99,7 @@ impl RewardSource {
         self.endpoint.position
     }
 
-    /// The block with this slot or root, or `head`. `None` if the beacon node knows none.
+    /// Fetches the header fields of the block with this ID (a slot, a root or `head`). Returns `None` if the beacon node has no such block.
     pub async fn block(&self, id: impl Display) -> Result<Option<BlockPlace>, Error> {
         #[derive(Deserialize)]
         struct Named {
@@ -126,7 +128,7 @@ impl RewardSource {
         Ok(checkpoints.finalized.epoch)
     }
 
-    /// Who had to propose in each slot of a past epoch.
+    /// Fetches the assigned proposer of each slot in a past epoch.
     pub async fn proposers(&self, epoch: Epoch) -> Result<BTreeMap<Slot, ValidatorIndex>, Error> {
         let path = format!("/eth/v1/validator/duties/proposer/{epoch}");
         let duties: Vec<ProposerDuty> =
@@ -134,7 +136,7 @@ impl RewardSource {
         Ok(duties.into_iter().map(|duty| (duty.slot, duty.validator_index)).collect())
     }
 
-    /// The members of an epoch's sync committee, as the state with this slot or `head` has them.
+    /// Fetches the members of an epoch's sync committee from the given state (a slot or `head`).
     pub async fn sync_committee(
         &self,
         state: impl Display,
@@ -150,7 +152,7 @@ impl RewardSource {
         Ok(committee.validators)
     }
 
-    /// What these validators are paid for their attestations of an epoch. That is known once the epoch after it has ended.
+    /// Fetches these validators' attestation rewards for an epoch. They are available once the following epoch has ended.
     pub async fn attestation_rewards(
         &self,
         epoch: Epoch,
@@ -175,7 +177,7 @@ impl RewardSource {
             reward: AttestationReward,
         }
         let mut all = AttestationRewards::default();
-        // An empty list asks about all validators of the chain.
+        // An empty list would query all validators on the chain.
         if validators.is_empty() {
             return Ok(all);
         }
@@ -188,7 +190,7 @@ impl RewardSource {
         Ok(all)
     }
 
-    /// What the beacon chain pays the proposer of a block, in Gwei.
+    /// Fetches the proposer's consensus-layer reward for a block, in Gwei.
     pub async fn block_reward(&self, block: Root) -> Result<i64, Error> {
         #[derive(Deserialize)]
         struct Reward {
@@ -200,7 +202,7 @@ impl RewardSource {
         self.request::<Reward>(call).await.map(|reward| reward.total)
     }
 
-    /// Whether each seat of the sync committee has signed in this block. That needs no state.
+    /// Fetches a block's sync committee participation bits, one per committee position. The beacon node needs no state for this.
     pub async fn sync_bits(&self, block: Root) -> Result<Vec<bool>, Error> {
         let cache = &self.client.inner.sync_cache;
         let may_be_cached = cache.lock().has_blocks();
@@ -214,7 +216,7 @@ impl RewardSource {
         self.request::<Block>(self.client.blinded_block_call(block)).await.map(|block| block.sync_bits())
     }
 
-    /// What a block pays these members of the sync committee, in Gwei. There must be at least one.
+    /// Fetches these sync committee members' rewards for a block, in Gwei. `members` must not be empty.
     pub async fn sync_rewards(
         &self,
         block: Root,
@@ -228,7 +230,7 @@ impl RewardSource {
         }
         let path = format!("/eth/v1/beacon/rewards/sync_committee/{block}");
         let mut sums = BTreeMap::new();
-        // Nimbus lists a validator once for each of its seats.
+        // Nimbus lists a validator once for each of its committee positions.
         for paid in self.request::<Vec<Paid>>(self.post("sync_committee_rewards", &path, members)).await? {
             let sum: &mut i64 = sums.entry(paid.validator_index).or_default();
             *sum = (*sum + paid.reward).clamp(-LARGEST_AMOUNT, LARGEST_AMOUNT);
@@ -259,7 +261,7 @@ impl RewardSource {
     }
 }
 
-/// A signed amount, with or without quotes.
+/// Deserializes a signed amount of Gwei, with or without quotes.
 fn gwei<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     let value = Value::deserialize(deserializer)?;
     let amount = value.as_i64().or_else(|| value.as_str()?.parse().ok());

@@ -1,5 +1,5 @@
-//! What the chain has in a slot. A beacon node answers 404 for an empty slot, and also for a block that it lacks because it syncs, lags
-//! or has pruned it. Only a later block proves a slot empty, by naming a parent from before it.
+//! Finds out whether a slot has a block or is empty. A beacon node returns 404 for an empty slot, but also for a block that it is missing
+//! because it is syncing, is lagging or has pruned it. Only a later block whose parent precedes the slot proves that the slot is empty.
 
 use eth::Slot;
 
@@ -12,15 +12,15 @@ use crate::error::Error;
 /// How many slots are searched for the next block.
 const SEARCHED_SLOTS: usize = 32;
 
-/// The chain's content in a slot.
+/// The result of looking up a slot's block. It distinguishes a slot that is proven empty from one whose block is just unavailable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum AtSlot<T> {
     /// The slot has this block.
     Block(T),
-    /// A later block proves that the chain has none there.
+    /// A later block proves that the slot is empty.
     Empty,
-    /// No beacon node shows either, for this reason. Nothing follows from it.
+    /// The beacon nodes returned neither a block nor proof that the slot is empty. Contains the reason.
     Unknown(String),
 }
 
@@ -30,12 +30,12 @@ impl Client {
         self.outcome(slot, self.block_if_shown(slot).await).await
     }
 
-    /// What the slot's block includes.
+    /// Fetches the contents of the slot's block.
     pub async fn contents_at(&self, slot: Slot) -> AtSlot<Block> {
         self.outcome(slot, self.contents_if_shown(slot).await).await
     }
 
-    /// Whom the slot's block pays.
+    /// Fetches the payment details of the slot's block.
     pub async fn payment_at(&self, slot: Slot) -> AtSlot<BlockPayment> {
         self.outcome(slot, self.payment_if_shown(slot).await).await
     }
@@ -56,7 +56,7 @@ impl Client {
         }
     }
 
-    /// Whether the next verified block builds on one from before the slot.
+    /// Whether the slot is proven empty: the next block is verified, and its parent precedes the slot.
     async fn is_skipped(&self, slot: Slot) -> Result<bool, Error> {
         let head = self.head().await?;
         for later in (slot.0.saturating_add(1)..=head.slot.0).take(SEARCHED_SLOTS).map(Slot) {

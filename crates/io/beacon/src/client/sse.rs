@@ -9,7 +9,7 @@ pub(crate) struct Event {
     pub(crate) data: String,
 }
 
-/// An event grew beyond the limit.
+/// The error for an event that exceeds the size limit.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct TooLarge;
 
@@ -17,7 +17,7 @@ pub(crate) struct TooLarge;
 pub(crate) struct Parser {
     limit: usize,
     line: Vec<u8>,
-    /// The last byte was a carriage return: a line feed after it belongs to the same line end.
+    /// Whether the last byte was a carriage return, so that a following line feed is part of the same line ending.
     after_return: bool,
     name: String,
     data: String,
@@ -71,7 +71,7 @@ impl Parser {
     }
 }
 
-/// All events of a stream that arrives in these pieces.
+/// Parses all events from a stream that arrives in these chunks.
 #[cfg(feature = "fuzzing")]
 pub(crate) fn read(pieces: &[&[u8]]) -> Result<VecDeque<Event>, TooLarge> {
     let mut parser = Parser::new(super::call::Limits::EVENT);

@@ -1,5 +1,6 @@
-//! Submissions go to every endpoint, because each reaches other peers. One success is enough, also for each item of a list.
-//! For what depends on the head, it must be that of a judge (`Client::judges`) as long as one can be reached and does not refuse.
+//! Sends submissions to every endpoint, because each beacon node reaches different peers. One success is enough, and this applies
+//! separately to each item of a list. If a submission depends on the head, the success must come from an authoritative endpoint
+//! (`Client::authoritative_endpoints`), unless those are all unreachable or one rejects it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +35,8 @@ impl Client {
         self.submit_each(request, authoritative, submit).await
     }
 
-    /// Like `submit_to_all`, with a given function for the submission to one endpoint.
+    /// Runs `submit` for all endpoints in parallel, and returns at the first success that counts. The `authoritative` endpoints take
+    /// precedence over the others.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,
@@ -131,9 +133,10 @@ impl Client {
     }
 }
 
-/// A beacon node's answer to a successful submission.
+/// A beacon node's response to a successful submission.
 pub(crate) struct Accepted {
-    /// False with status 202: the beacon node broadcast the object, but already had it or did not accept it itself.
+    /// Whether the beacon node imported the object. False for status 202, which means that it broadcast the object, but already had it or
+    /// did not accept it itself.
     pub(crate) is_imported: bool,
     pub(crate) message: String,
 }
@@ -144,11 +147,10 @@ pub(crate) fn accepted(response: &ApiResponse) -> Result<Accepted, Problem> {
 }
 
 impl Client {
-    /// Submits a list to all endpoints. An item is accepted if one endpoint accepts it or already has it.
+    /// Submits a list to all endpoints. An item counts as accepted if any endpoint accepts it or already has it.
     ///
     /// # Errors
-    /// [`Error::Rejected`] with the items that every endpoint refused; [`Error::Failed`] when no endpoint could be
-    /// reached.
+    /// [`Error::Rejected`] with the items that every endpoint rejected, or [`Error::Failed`] if no endpoint could be reached.
     pub(crate) async fn submit_items<T: Serialize>(
         &self,
         name: &'static str,

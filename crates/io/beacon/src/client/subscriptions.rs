@@ -1,4 +1,4 @@
-//! Subnet subscriptions: those of the validator client, and the node's own.
+//! Sends subnet subscriptions to the beacon nodes, both the validator client's and the node's own.
 
 use std::time::Instant;
 
@@ -12,37 +12,37 @@ use super::submit::accepted;
 use crate::api::MediaType;
 use crate::error::{Error, Problem};
 
-/// What a beacon node needs to know to join a validator's subnets in time.
+/// A subnet subscription, which lets a beacon node join a validator's subnets in time for its duty.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(untagged)]
 pub enum Subscription {
-    /// A validator votes in a committee.
+    /// A subscription for a validator's attestation duty.
     Attester {
-        /// The slot of the vote.
+        /// The slot of the attestation.
         slot: Slot,
-        /// The validator.
+        /// The attesting validator.
         validator_index: ValidatorIndex,
-        /// Its committee.
+        /// The index of the validator's committee.
         committee_index: CommitteeIndex,
         /// How many committees the slot has.
         #[serde(with = "eth::quoted_u64")]
         committees_at_slot: u64,
-        /// Whether the beacon node has to collect the committee's votes too.
+        /// Whether the validator is an aggregator, so the beacon node must also collect the committee's attestations.
         is_aggregator: bool,
     },
-    /// A validator is a member of a sync committee.
+    /// A subscription for a validator's sync committee membership.
     SyncMember {
         /// The first epoch after the committee's period.
         until_epoch: Epoch,
-        /// The validator.
+        /// The validator that is a committee member.
         validator_index: ValidatorIndex,
-        /// Its seats.
+        /// The validator's positions in the sync committee.
         sync_committee_indices: Vec<SyncCommitteePosition>,
     },
 }
 
 impl Subscription {
-    /// The validator that it is for.
+    /// Returns the validator that this subscription is for.
     pub fn validator(&self) -> ValidatorIndex {
         let (Self::Attester { validator_index, .. } | Self::SyncMember { validator_index, .. }) = self;
         *validator_index
@@ -50,11 +50,11 @@ impl Subscription {
 }
 
 impl Client {
-    /// Sends a validator client's subscriptions, a JSON list, to all endpoints, because any of them may be asked for
-    /// the aggregate. `name` is the last part of the path.
+    /// Sends a validator client's subscriptions, a JSON list, to all endpoints, because the aggregate may be requested from any of them.
+    /// `name` is the last segment of the path.
     ///
     /// # Errors
-    /// When no endpoint accepts them.
+    /// Fails if no endpoint accepts them.
     pub(crate) async fn subscribe(&self, name: &'static str, body: Bytes) -> Result<(), Error> {
         self.submit_to_all(self.subscription_call(name, body)).await
     }
@@ -80,7 +80,7 @@ impl Client {
         Ok(())
     }
 
-    /// How often the endpoint at this position has returned from a failure in which it may have lost its subscriptions.
+    /// Returns how many times the endpoint at this position has recovered from a failure in which it may have lost its subscriptions.
     pub fn recoveries_at(&self, position: usize) -> u64 {
         self.inner.endpoints[position].recoveries()
     }

@@ -12,11 +12,10 @@ use super::read;
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// The contribution of this subcommittee's votes for `block`, the one that is worth most among those of the preferred
-    /// endpoints.
+    /// Fetches this subcommittee's contribution for `block` from the preferred endpoints, and returns the most valuable one.
     ///
     /// # Errors
-    /// When no endpoint has such a contribution. An endpoint without such votes answers 404, but may receive some
+    /// Fails if no endpoint has such a contribution. An endpoint without matching sync committee messages returns 404, but may receive some
     /// later.
     pub async fn contribution(
         &self,
@@ -45,12 +44,10 @@ impl Client {
         self.best_response(self.get("sync_committee_contribution", path, Limits::SMALL), read, worth).await
     }
 
-    /// Submits sync committee messages to all endpoints. An item is accepted if one endpoint accepts it or already has
-    /// it.
+    /// Submits sync committee messages to all endpoints. An item counts as accepted if any endpoint accepts it or already has it.
     ///
     /// # Errors
-    /// [`Error::Rejected`] with the items that every endpoint refused; [`Error::Failed`] when no endpoint could be
-    /// reached.
+    /// [`Error::Rejected`] with the items that every endpoint rejected, or [`Error::Failed`] if no endpoint could be reached.
     pub async fn submit_sync_messages(&self, messages: &[SyncCommitteeMessage]) -> Result<(), Error> {
         let path = "/eth/v1/beacon/pool/sync_committees";
         self.submit_items("submit_sync_committee_messages", path, None, messages).await
@@ -59,7 +56,7 @@ impl Client {
     /// Submits signed contributions to all endpoints, as [`Client::submit_sync_messages`] does.
     ///
     /// # Errors
-    /// The same.
+    /// [`Error::Rejected`] with the items that every endpoint rejected, or [`Error::Failed`] if no endpoint could be reached.
     pub async fn submit_contributions(
         &self,
         contributions: &[SignedContributionAndProof],
@@ -69,7 +66,7 @@ impl Client {
     }
 }
 
-/// Decodes a contribution with at least one vote.
+/// Decodes a contribution, which must have at least one participant.
 fn read_contribution(preset: Preset, response: &ApiResponse) -> Result<SyncCommitteeContribution, Problem> {
     let data: Box<RawValue> = read::data(response)?;
     let contribution = SyncCommitteeContribution::from_json(preset, data.get().as_bytes());

@@ -1,4 +1,5 @@
-//! Caches for sync committee members. Both the inclusion check and the earnings read every block while a validator is a member.
+//! Caches the sync committee and each block's participation bits. While a validator is a member, both the inclusion check and the earnings
+//! tracking would otherwise fetch every block.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +7,18 @@ use eth::{Epoch, Root, Slot, ValidatorIndex};
 
 use crate::api::block::Block;
 
-/// Earnings are read about two epochs after the inclusion check.
+/// The number of blocks to cache. Earnings are read about two epochs after the inclusion check.
 const BLOCKS: usize = 128;
 
-/// More seats than any preset has. A longer bitfield is not cached.
+/// The longest bitfield that is cached. This exceeds the sync committee size of every preset.
 const MAX_POSITIONS: usize = 4096;
 
 #[derive(Default)]
 pub(super) struct SyncCache {
     /// The sync committee bits of the latest blocks that were read, by slot and state root.
     bits: BTreeMap<(Slot, Root), Vec<bool>>,
-    /// The committee lasts a whole period, but is cached for one epoch only, so that a wrong response does not last.
+    /// The sync committee's members. A committee lasts a whole period, but is cached for only one epoch, so that a wrong response does not
+    /// persist.
     pub(super) committee: Option<(Epoch, Vec<ValidatorIndex>)>,
 }
 

@@ -9,7 +9,7 @@ use super::config::ClientConfig;
 use crate::api::ErrorBody;
 use crate::error::{Error, Problem};
 
-/// Longest error message kept of an endpoint's answer.
+/// The maximum length of an error message that is kept from an endpoint's response.
 const MESSAGE_MAX: usize = 512;
 
 /// The TLS configuration for the endpoints. Root certificates are loaded only if an endpoint uses https://, because a
@@ -22,7 +22,7 @@ pub(crate) fn tls(config: &ClientConfig) -> Result<Option<rustls::ClientConfig>,
     https::client_tls().map(Some).map_err(|why| Error::Http { why })
 }
 
-/// The HTTP client.
+/// Builds the HTTP client that all endpoints share.
 pub(crate) fn http_client(
     config: &ClientConfig,
     tls: Option<rustls::ClientConfig>,
@@ -67,7 +67,7 @@ pub(crate) async fn status_problem(response: reqwest::Response) -> Problem {
     Problem::Status { code, message: message(&body), failures, retry_after }
 }
 
-/// The message of an error body, or the body itself as text.
+/// Extracts the message from an error response body, falling back to the whole body as text.
 pub(crate) fn message(body: &[u8]) -> String {
     #[derive(serde::Deserialize)]
     struct Details {
@@ -87,13 +87,13 @@ pub(crate) fn message(body: &[u8]) -> String {
     shortened(&message)
 }
 
-/// One printable line of at most [`MESSAGE_MAX`] characters, for logs.
+/// Shortens a message to one printable line of at most [`MESSAGE_MAX`] characters, for logs.
 fn shortened(message: &str) -> String {
     let printable = message.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
     printable.take(MESSAGE_MAX).collect::<String>().trim().to_owned()
 }
 
-/// Reads a whole body, counting bytes after decompression.
+/// Reads a whole response body of at most `limit` bytes, counted after decompression.
 pub(crate) async fn read_capped(response: reqwest::Response, limit: usize) -> Result<Bytes, Problem> {
     match https::read_body(response, limit).await {
         Ok(body) => Ok(Bytes::from(body)),

@@ -21,8 +21,7 @@ const IDS_PER_GET: usize = 64;
 /// Ids per POST request. Their keys take 400 KiB.
 const IDS_PER_POST: usize = 4_096;
 
-/// The wait for a list of validators in the background, unless that for other queries is longer. A beacon node may have to load
-/// a whole state for it.
+/// The minimum timeout for fetching a validator list in the background. A beacon node may have to load a whole state to serve it.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A list of validators with all fields of its envelope.
@@ -44,20 +43,20 @@ pub(crate) struct ValidatorQuery {
 }
 
 impl Client {
-    /// The validators of the head state with these keys. Unknown keys are left out. Whatever else a beacon node lists is
-    /// dropped, so there is at most one validator for each key.
+    /// Fetches the validators with these keys from the head state. Unknown keys are omitted. Any extra entries in the response are dropped,
+    /// so there is at most one validator per key.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// Fails if no endpoint responds.
     pub async fn validators_by_pubkey(&self, keys: &[PublicKeyBytes]) -> Result<Vec<Validator>, Error> {
         self.validators_within(self.inner.config.timeout, keys).await
     }
 
-    /// Like [`Client::validators_by_pubkey`], with a long time limit. A request that somebody waits for must not use it, because
-    /// it would fail only after its sender has given up.
+    /// Like [`Client::validators_by_pubkey`], but with a long timeout. Do not use it to serve a waiting client, because it would fail only
+    /// after that client has given up.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// Fails if no endpoint responds.
     pub async fn validators_in_background(&self, keys: &[PublicKeyBytes]) -> Result<Vec<Validator>, Error> {
         self.validators_within(self.inner.config.timeout.max(LIST_TIMEOUT), keys).await
     }
@@ -68,7 +67,7 @@ impl Client {
         keys: &[PublicKeyBytes],
     ) -> Result<Vec<Validator>, Error> {
         if keys.is_empty() {
-            // A query without keys asks for all validators of the chain.
+            // A query without keys would return all validators on the chain.
             return Ok(Vec::new());
         }
         let ids = keys.iter().map(PublicKeyBytes::to_string).collect();
@@ -79,17 +78,17 @@ impl Client {
         Ok(validators.filter(|validator| open.remove(&validator.pubkey)).collect())
     }
 
-    /// What a beacon node lists for these indices or keys, of which there has to be at least one.
+    /// Fetches the validators with these indices or keys, as the beacon node lists them. `ids` must not be empty.
     ///
     /// # Errors
-    /// When no endpoint answers.
+    /// Fails if no endpoint responds.
     pub async fn validators_by_id(&self, ids: Vec<String>) -> Result<Vec<Validator>, Error> {
         let wanted = ValidatorQuery { state: "head".to_owned(), ids, statuses: Vec::new() };
         let listed: ValidatorList<ValidatorEntry> = self.validators(&wanted).await?;
         Ok(listed.data.into_iter().map(Validator::from).collect())
     }
 
-    /// The answer to a validator client's query.
+    /// Runs a validator query, such as one from a validator client, against the beacon nodes.
     pub(crate) async fn validators<E>(&self, wanted: &ValidatorQuery) -> Result<ValidatorList<E>, Error>
     where
         E: DeserializeOwned + Send,
@@ -97,7 +96,7 @@ impl Client {
         self.list_validators(wanted, self.inner.config.timeout).await
     }
 
-    /// Queries by POST. If the beacon node or a proxy in front of it refuses that, it queries by GET.
+    /// Fetches validators with POST, and falls back to GET if the beacon node or a proxy in front of it rejects that.
     async fn list_validators<E>(
         &self,
         wanted: &ValidatorQuery,
@@ -133,7 +132,7 @@ impl Client {
             {
                 query_in_parts(&wanted.ids, IDS_PER_GET, by_get).await?
             }
-            // If the query itself is at fault, the first refusal says why.
+            // If the query itself is invalid, the first rejection explains why.
             Err(error) if may_concern_method(&error) => {
                 query_in_parts(&wanted.ids, IDS_PER_GET, by_get).await.map_err(|_| error)?
             }
@@ -149,7 +148,7 @@ impl Client {
 }
 
 impl Client {
-    /// One validator, exactly as the beacon node sends it.
+    /// Fetches one validator's JSON, exactly as the beacon node sends it.
     pub(crate) async fn validator_json(&self, state: &str, id: &str) -> Result<Box<RawValue>, Error> {
         let path = format!("/eth/v1/beacon/states/{state}/validators/{id}");
         self.first_response(self.get("validator", path, Limits::HEADER), read::json).await
@@ -167,7 +166,7 @@ fn is_unknown_route(problem: &Problem) -> bool {
     matches!(problem, Problem::Status { code: 404 | 405, .. })
 }
 
-/// Whether a refusal may be that of a proxy which lets only GET through.
+/// Whether the rejection may come from a proxy that allows only GET requests.
 fn may_concern_method(error: &Error) -> bool {
     let refuses = |failure: &EndpointFailure| {
         matches!(failure.problem, Problem::Status { code: 400 | 403 | 415 | 501, .. })
@@ -183,10 +182,10 @@ pub(crate) struct Liveness {
 }
 
 impl Client {
-    /// Whether these validators were seen to vote in an epoch. Beacon nodes remember the last two.
+    /// Fetches whether each of these validators was seen attesting in an epoch. Beacon nodes remember the last two epochs.
     ///
     /// # Errors
-    /// When no endpoint answers, for instance because it does not watch liveness.
+    /// Fails if no endpoint responds, for instance because liveness tracking is disabled.
     pub async fn liveness(
         &self,
         epoch: Epoch,

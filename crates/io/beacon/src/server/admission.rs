@@ -1,7 +1,7 @@
-//! Refuses requests that no validator client sends, before a route is chosen for them.
+//! Rejects requests that no validator client would send, before they are routed.
 //!
-//! The API has no password, and what it forwards reaches the beacon node with this node's credentials. So a web page must not
-//! be able to use it, and no path may mean one thing here and another at the beacon node.
+//! The API has no password, and forwarded requests reach the beacon node with this node's credentials. So web pages must not be able to use
+//! it, and no path may be interpreted differently here and at the beacon node.
 
 use std::net::IpAddr;
 
@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, Method};
 
 use super::ApiError;
 
-/// Passes a request on, or refuses it.
+/// Middleware that rejects browser requests, unsupported methods and paths that are not normalised.
 pub(crate) async fn admit(request: Request) -> Result<Request, ApiError> {
     if is_from_web_page(request.headers()) {
         let message = "the validator API does not accept browser requests; use a validator client, or another program that does not set the \
@@ -33,11 +33,11 @@ pub(crate) async fn admit(request: Request) -> Result<Request, ApiError> {
     Ok(request)
 }
 
-/// Whether a browser sends the request on behalf of a page.
+/// Whether a browser sent the request on behalf of a web page.
 ///
-/// Browsers name the page's origin in every POST, but not in every GET. They mark a GET for the local machine with
-/// `Sec-Fetch-Site`. A page whose own name was pointed at this machine gets neither header, and shows in `Host`. Validator
-/// clients use any name there, such as that of a container or of a reverse proxy, so only browsers are held to it.
+/// Browsers send `Origin` with every POST, but not with every GET. They mark a GET to the local machine with `Sec-Fetch-Site`. A page whose
+/// own domain was pointed at this machine (DNS rebinding) gets neither header, but its domain appears in `Host`. Validator clients may use
+/// any host name, such as that of a container or a reverse proxy, so the `Host` check applies only to browsers.
 fn is_from_web_page(headers: &HeaderMap) -> bool {
     let is_browser = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
     headers.contains_key(ORIGIN)
@@ -53,7 +53,7 @@ fn is_address(host: &[u8]) -> bool {
     })
 }
 
-/// Whether every URL library and every server leaves the path as it is. The Beacon API needs no escapes in paths.
+/// Whether the path is normalised, so that no URL library or server would rewrite it. Beacon API paths never need escapes.
 fn is_normal(path: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
     let is_segment = |segment: &str| !matches!(segment, "" | "." | "..") && segment.bytes().all(is_plain);

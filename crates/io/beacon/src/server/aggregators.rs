@@ -1,10 +1,10 @@
-//! What aggregators do ahead of their slot: selection proofs and subnet subscriptions.
+//! Handlers for the requests that aggregators make ahead of their slot: selection proofs and subnet subscriptions.
 //!
-//! A partial selection proof does not show whether a validator aggregates, so the validator client submits its partial proofs and
-//! gets the complete ones. For the client, a validator missing in the response is no aggregator. So an unreadable item is left
-//! out, and the others are answered.
+//! A partial selection proof does not show whether a validator is an aggregator, so the validator client submits its partial proofs and
+//! gets the combined ones back. The client treats a validator that is missing from the response as a non-aggregator. So a malformed item is
+//! omitted, and the others are still served.
 //!
-//! All beacon nodes get the subscriptions, because the aggregate may be requested from any of them.
+//! Subscriptions go to all beacon nodes, because the aggregate may be requested from any of them.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ const SYNC_COMMITTEE: Kind<SyncCommitteeSelection> =
 
 const QUERIES: Kind<AggregatorQuery> = Kind { name: "aggregator queries", from_json: plain_json, ssz: None };
 
-/// `POST /eth/v1/validator/beacon_committee_selections`: answered when the proofs are combined.
+/// `POST /eth/v1/validator/beacon_committee_selections`: responds once the selection proofs are combined.
 pub(crate) async fn beacon_committee_selections<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
@@ -40,7 +40,7 @@ pub(crate) async fn beacon_committee_selections<B: Backend>(
     Ok(Json(Data { data }))
 }
 
-/// `POST /eth/v1/validator/sync_committee_selections`: answered when the proofs are combined.
+/// `POST /eth/v1/validator/sync_committee_selections`: responds once the selection proofs are combined.
 pub(crate) async fn sync_committee_selections<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
@@ -51,8 +51,8 @@ pub(crate) async fn sync_committee_selections<B: Backend>(
     Ok(Json(Data { data }))
 }
 
-/// `POST /eth/v1/validator/is_aggregator`: an early proposal for the same purpose. The answer is a list of booleans,
-/// one for each item, without an envelope, and comes when the proofs are combined.
+/// `POST /eth/v1/validator/is_aggregator`: an early API proposal with the same purpose as the selection routes. Once the proofs are
+/// combined, it responds with one boolean per item, without an envelope.
 pub(crate) async fn is_aggregator<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
@@ -88,7 +88,7 @@ pub(crate) async fn sync_committee_subscriptions<B: Backend>(
 }
 
 impl<B> App<B> {
-    /// Responds as soon as one beacon node has accepted the subscriptions. The others get them as well.
+    /// Forwards subscriptions to all beacon nodes, and responds as soon as one has accepted them.
     async fn subscribe(
         &self,
         name: &'static str,

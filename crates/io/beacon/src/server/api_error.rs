@@ -12,9 +12,9 @@ use crate::error::{EndpointFailure, Error, Problem};
 pub struct ApiError {
     /// The HTTP status: 4xx if the request is wrong, 5xx if the node or a beacon node failed.
     pub status: u16,
-    /// Why, as one word for logs and metrics: `not_decided`.
+    /// A one-word reason for logs and metrics, such as `not_decided`.
     pub reason: &'static str,
-    /// Why, and what to do, for the operator who reads the validator client's log.
+    /// What went wrong and what to do about it, for the operator who reads the validator client's log.
     pub message: String,
 }
 
@@ -24,22 +24,22 @@ impl ApiError {
         ApiError { status, reason, message: message.into() }
     }
 
-    /// 400: the request is not what the Beacon API defines.
+    /// Creates a 400 error, for a request that does not conform to the Beacon API.
     pub fn bad_request(message: impl Into<String>) -> ApiError {
         ApiError::new(400, "bad_request", message)
     }
 
-    /// 404: there is no such thing.
+    /// Creates a 404 error, for a resource that does not exist.
     pub fn not_found(message: impl Into<String>) -> ApiError {
         ApiError::new(404, "not_found", message)
     }
 
-    /// 504: the duty's deadline passed before there was an answer.
+    /// Creates a 504 error, for a duty whose deadline passed before the response was ready.
     pub fn deadline(message: impl Into<String>) -> ApiError {
         ApiError::new(504, "deadline", message)
     }
 
-    /// The response, with the errors of single items of a submitted list.
+    /// Builds the error response, including the errors of individual items in a submitted list.
     pub(crate) fn with_failures(self, failures: Vec<IndexedFailure>) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         tracing::debug!(
@@ -60,8 +60,8 @@ impl IntoResponse for ApiError {
     }
 }
 
-/// The validator client gets a beacon node's refusal unchanged. If no beacon node is reachable, it gets a 502, or a 504
-/// if all timed out.
+/// Passes a beacon node's rejection to the validator client unchanged. If no beacon node is reachable, the status is 502, or 504 if all
+/// timed out.
 impl From<Error> for ApiError {
     fn from(error: Error) -> ApiError {
         let message = error.to_string();

@@ -1,4 +1,4 @@
-//! Attestation data and the attestations made from it; aggregated attestations, and the signed aggregates of aggregators.
+//! Handlers that serve attestation data and aggregates, and accept signed attestations and signed aggregates.
 
 use std::sync::Arc;
 
@@ -50,8 +50,8 @@ const AGGREGATES: Kind<SignedAggregateAndProof> = Kind {
     }),
 };
 
-/// `GET /eth/v2/validator/aggregate_attestation?slot&attestation_data_root&committee_index`: answered when the cluster
-/// has agreed on the aggregate.
+/// `GET /eth/v2/validator/aggregate_attestation?slot&attestation_data_root&committee_index`: responds once the cluster has agreed on the
+/// aggregate.
 pub(crate) async fn aggregate<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

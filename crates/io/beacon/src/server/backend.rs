@@ -1,4 +1,4 @@
-//! The interface of the server to the node.
+//! The interface through which the validator API server calls into the node.
 
 use std::future::Future;
 
@@ -48,10 +48,10 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// When it is not the decided block, or not signed by this node's share.
     fn submit_block(&self, block: SignedProposal) -> impl Future<Output = Result<(), ApiError>> + Send;
 
-    /// The aggregate that the cluster decided on for this vote and committee. Waits for the decision.
+    /// Waits for the aggregate that the cluster decides on for this attestation data and committee.
     ///
     /// # Errors
-    /// When no validator of the cluster aggregates for the committee, the vote is not the decided one, or nothing is
+    /// Fails if none of the cluster's validators aggregates for the committee, the attestation data is not the decided data, or nothing is
     /// decided by the duty's deadline.
     fn aggregate(
         &self,
@@ -85,14 +85,14 @@ pub trait Backend: Clone + Send + Sync + 'static {
         items: Vec<SignedContributionAndProof>,
     ) -> impl Future<Output = Vec<Result<(), ApiError>>> + Send;
 
-    /// The heads that the cluster signs although the beacon node has not announced them, from now on. They become `head` and
-    /// `head_v2` events.
+    /// Streams the future heads that the cluster signs even though the local beacon node has not announced them. They are sent to the
+    /// validator client as `head` and `head_v2` events.
     fn peers_heads(&self) -> BoxStream<'static, HeadEvent> {
         Box::pin(futures::stream::empty())
     }
 
-    /// The head that sync committee members sign in the current slot. It is `local`, the beacon node's verified head, unless the
-    /// cluster needs another.
+    /// Returns the head that sync committee members sign in the current slot. This is `local`, the beacon node's verified head, unless the
+    /// cluster needs a different one.
     fn current_sync_head(&self, local: Root) -> impl Future<Output = Root> + Send {
         async move { local }
     }
@@ -103,30 +103,30 @@ pub trait Backend: Clone + Send + Sync + 'static {
         items: Vec<SyncCommitteeMessage>,
     ) -> impl Future<Output = Vec<Result<(), ApiError>>> + Send;
 
-    /// Combines partial selection proofs into those of the validators. Waits until all are combined; leaves out those
-    /// that are not combined by the deadline or not of this cluster. Never called with an empty list.
+    /// Combines partial selection proofs into the validators' full proofs, and waits until all are combined. Omits those that are not
+    /// combined by the deadline or do not belong to this cluster. Never called with an empty list.
     ///
     /// # Errors
-    /// When there is nothing to answer.
+    /// Fails if there is no proof to return.
     fn committee_selections(
         &self,
         items: Vec<BeaconCommitteeSelection>,
     ) -> impl Future<Output = Result<Vec<BeaconCommitteeSelection>, ApiError>> + Send;
 
-    /// The same for subcommittees of the sync committee.
+    /// Combines partial selection proofs for sync subcommittees, in the same way as `committee_selections`.
     ///
     /// # Errors
-    /// When there is nothing to answer.
+    /// Fails if there is no proof to return.
     fn sync_selections(
         &self,
         items: Vec<SyncCommitteeSelection>,
     ) -> impl Future<Output = Result<Vec<SyncCommitteeSelection>, ApiError>> + Send;
 
-    /// Combines partial selection proofs and returns which of the validators are aggregators: one answer per item, in
-    /// the same order. Waits until all are combined. Never called with an empty list.
+    /// Combines partial selection proofs and returns whether each validator is an aggregator, with one result per item, in order. Waits
+    /// until all are combined. Never called with an empty list.
     ///
     /// # Errors
-    /// When there is nothing to answer.
+    /// Fails if there is no result to return.
     fn are_aggregators(
         &self,
         items: Vec<AggregatorQuery>,
@@ -135,13 +135,13 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// Submits an exit signed with this node's share.
     ///
     /// # Errors
-    /// When it is not of a validator of the cluster, or not signed by this node's share.
+    /// Fails if the exit is not for one of the cluster's validators, or is not signed with this node's share.
     fn submit_exit(&self, exit: SignedVoluntaryExit) -> impl Future<Output = Result<(), ApiError>> + Send;
 
-    /// The payload that the proposer of the decided block built itself (Gloas). Waits while another node holds it.
+    /// Returns the locally built payload of the decided block (Gloas). Waits for it if another node holds it.
     ///
     /// # Errors
-    /// When this block was not decided, a builder has its payload, or the payload does not arrive by the duty's deadline.
+    /// Fails if this block was not decided, its payload comes from a builder, or the payload does not arrive by the duty's deadline.
     fn payload(
         &self,
         _slot: Slot,
@@ -161,11 +161,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
         async { Err(before_gloas()) }
     }
 
-    /// What the cluster decided that its members of the payload timeliness committee vote. Waits for the decision. None
-    /// when there is no block to vote on.
+    /// Waits for the payload attestation data that the cluster decides on for its members of the payload timeliness committee. Returns
+    /// `None` if there is no block to attest to.
     ///
     /// # Errors
-    /// When no validator of the cluster is in the committee, or nothing is decided by the duty's deadline.
+    /// Fails if none of the cluster's validators is in the committee, or nothing is decided by the duty's deadline.
     fn payload_attestation_data(
         &self,
         _slot: Slot,
@@ -173,7 +173,7 @@ pub trait Backend: Clone + Send + Sync + 'static {
         async { Err(before_gloas()) }
     }
 
-    /// Submits these votes, signed with this node's shares. Returns one result per item, in the same order.
+    /// Submits payload attestations signed with this node's shares. Returns one result per item, in the same order.
     fn submit_payload_attestations(
         &self,
         items: Vec<PayloadAttestationMessage>,
@@ -181,8 +181,7 @@ pub trait Backend: Clone + Send + Sync + 'static {
         async move { vec![Err(before_gloas()); items.len()] }
     }
 
-    /// Submits what proposers ask of builders, signed with this node's shares. Returns one result per item, in the same
-    /// order.
+    /// Submits proposer preferences signed with this node's shares. Returns one result per item, in the same order.
     fn submit_preferences(
         &self,
         items: Vec<SignedProposerPreferences>,
@@ -190,8 +189,8 @@ pub trait Backend: Clone + Send + Sync + 'static {
         async move { vec![Err(before_gloas()); items.len()] }
     }
 
-    /// Submits what proposers show to builders, signed with this node's shares. Returns one result per item, in the same
-    /// order.
+    /// Submits the messages with which proposers authenticate to builders, signed with this node's shares. Returns one result per item, in
+    /// the same order.
     fn submit_builder_requests(
         &self,
         items: Vec<SignedBuilderRequestAuth>,
@@ -199,25 +198,27 @@ pub trait Backend: Clone + Send + Sync + 'static {
         async move { vec![Err(before_gloas()); items.len()] }
     }
 
-    /// Takes what a validator client has shown of its settings.
+    /// Records the settings that a validator client's request has revealed.
     fn note_client_settings(&self, _settings: ClientSettings) {}
 }
 
-/// What a request shows of a validator client's settings. From Gloas on, the client signs these values in its proposer preferences.
+/// A validator client's settings, as revealed by one of its requests. From Gloas on, the client signs these values in its proposer
+/// preferences.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientSettings {
-    /// Its fee recipients. `None` if the request cannot be read.
+    /// The client's fee recipients, or `None` if the request cannot be decoded.
     Preparations(Option<Vec<ProposerPreparation>>),
-    /// Its registrations of the cluster's validators, with group keys in place of share keys. `None` if the request cannot be read.
+    /// The client's builder registrations for the cluster's validators, with share keys replaced by group keys. `None` if the request
+    /// cannot be decoded.
     Registrations(Option<Vec<ValidatorRegistration>>),
 }
 
-/// The answer of a node that knows no duty of Gloas.
+/// The error that a backend without Gloas support returns for a Gloas duty.
 fn before_gloas() -> ApiError {
     ApiError::new(503, "before_gloas", "this node does not perform Gloas duties")
 }
 
-/// A validator client asks for a block to sign.
+/// A validator client's request for a block to sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProposalRequest {
     /// The block's slot.

@@ -1,4 +1,5 @@
-//! Submitted lists. Each item is decoded and checked on its own, so an invalid item does not affect the others.
+//! Handles lists that a validator client submits. Each item is decoded and checked separately, so an invalid item does not affect the
+//! others.
 
 use std::future::Future;
 
@@ -13,29 +14,29 @@ use super::request::{media_type, whole};
 use super::{ApiError, App};
 use crate::api::{IndexedFailure, LIST_BODY_MAX, LIST_ITEMS_MAX, MediaType};
 
-/// Longest message about one item.
+/// The maximum length of the error message for one item.
 const MESSAGE_MAX: usize = 256;
 
 /// The type of a list's items, and how to decode them.
 pub(crate) struct Kind<T> {
-    /// The items in messages: `attestations`.
+    /// What error messages call the items, such as `attestations`.
     pub(crate) name: &'static str,
     pub(crate) from_json: fn(Preset, &[u8]) -> Result<T, DecodeError>,
-    /// `None` if the Beacon API defines only JSON for these lists.
+    /// How to decode the list from SSZ, or `None` if the Beacon API defines only JSON for it.
     pub(crate) ssz: Option<Ssz<T>>,
 }
 
-/// How a list's SSZ is read.
+/// How to decode a list's items from SSZ.
 pub(crate) struct Ssz<T> {
-    /// Bytes of an item; `None` when they vary.
+    /// Returns an item's size in bytes, or `None` for variable-size items.
     pub(crate) item_size: fn(Preset) -> Option<usize>,
     pub(crate) from_ssz: fn(Preset, &[u8]) -> Result<T, DecodeError>,
 }
 
-/// A submitted list: its readable items with their positions, and the errors of the others.
+/// A submitted list after decoding: the well-formed items with their positions, and the errors of the others.
 pub(crate) struct Batch<T> {
     name: &'static str,
-    /// How many items there were.
+    /// The number of submitted items, including malformed ones.
     pub(crate) submitted: usize,
     readable: Vec<(usize, T)>,
     failures: Vec<IndexedFailure>,
@@ -62,7 +63,7 @@ impl<B> App<B> {
 }
 
 impl<T> Kind<T> {
-    /// The items of a list. `None` unless all can be read.
+    /// Decodes all items of a list. Returns `None` if any of them is malformed.
     pub(crate) fn read_all(&self, preset: Preset, encoding: MediaType, body: &[u8]) -> Option<Vec<T>> {
         let batch = self.read(preset, encoding, body).ok()?;
         if !batch.failures.is_empty() {
@@ -128,10 +129,10 @@ impl<T> Batch<T> {
         self.respond()
     }
 
-    /// The positions of the readable items, and the items. For queries, which have an answer per item.
+    /// Returns the well-formed items and their positions. This is for queries, which have one result per item.
     ///
     /// # Errors
-    /// When there are items and none can be read.
+    /// Fails if the list is not empty and every item is malformed.
     pub(crate) fn readable(self) -> Result<(Vec<usize>, Vec<T>), ApiError> {
         if let Some(first) = self.failures.first() {
             let unread = self.failures.len();
@@ -161,12 +162,12 @@ impl<T> Batch<T> {
     }
 }
 
-/// An item whose JSON does not depend on the preset.
+/// Decodes an item whose JSON does not depend on the preset.
 pub(crate) fn plain_json<T: DeserializeOwned>(_: Preset, json: &[u8]) -> Result<T, DecodeError> {
     Ok(serde_json::from_slice(json)?)
 }
 
-/// SSZ of items that do not depend on the preset.
+/// Returns the SSZ decoder for items that do not depend on the preset.
 pub(crate) const fn plain_ssz<T: eth::Container>() -> Option<Ssz<T>> {
     Some(Ssz { item_size: |_| T::ssz_size(), from_ssz: |_, ssz| T::from_ssz(ssz) })
 }

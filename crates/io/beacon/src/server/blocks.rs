@@ -1,6 +1,6 @@
-//! Blocks: the decided one, to be signed, and the signed one.
+//! Handlers that serve the decided block for signing, and accept the signed block.
 //!
-//! Version 3 of the request is for blocks before Gloas, version 4 for those since, whose payload is beside the block.
+//! Version 3 of the block request is for blocks before Gloas. Version 4 is for later blocks, whose payload is separate from the block.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,12 +28,13 @@ use crate::client::json_body;
 /// and all validator clients must see the same ones.
 const VALUE_WEI: &str = "1";
 
-/// How long a block of Gloas waits for the payload that another node holds. After that it is answered alone, since it would be late.
+/// How long a request for a Gloas block waits for a payload that another node holds. After that, the block is returned without the payload,
+/// so that it is not late.
 const PAYLOAD_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// `GET /eth/v3/validator/blocks/{slot}?randao_reveal&graffiti`: answered when the cluster has decided. Other
-/// parameters, such as graffiti, builder settings and fee recipients, are ignored even if they are invalid, because the
-/// whole cluster must build the same block.
+/// `GET /eth/v3/validator/blocks/{slot}?randao_reveal&graffiti`: responds once the cluster has decided on the block. Other parameters, such
+/// as graffiti, builder settings and fee recipients, are ignored even if they are invalid, because the whole cluster must build the same
+/// block.
 pub(crate) async fn produce<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(slot): Path<String>,
@@ -45,9 +46,9 @@ pub(crate) async fn produce<B: Backend>(
     Ok(respond(&proposal, encoding))
 }
 
-/// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: the same from Gloas on. A client that
-/// does not want the payload with the block asks for it afterwards. One that does waits for the node which holds it. Of the
-/// body of a POST, which names builders, only what the validator signed for them matters.
+/// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: serves the decided block from Gloas on. A client that
+/// wants the payload included waits for the node that holds it. Other clients request it afterwards. A POST body lists builders, but only
+/// the validator's signed authentication for them is used.
 pub(crate) async fn produce_v4<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(slot): Path<String>,
@@ -81,7 +82,8 @@ pub(crate) async fn produce_v4<B: Backend>(
     Ok(respond(&proposal, encoding))
 }
 
-/// What the validator signed for builders. A block does without them, so whatever cannot be read is left out.
+/// Extracts the validator's signed authentication for each builder from a request body. A block can be produced without them, so malformed
+/// input is ignored.
 fn builder_requests(headers: &HeaderMap, body: &[u8]) -> Vec<SignedBuilderRequestAuth> {
     let config = match media_type(headers, &[MediaType::Json, MediaType::Ssz]) {
         _ if body.is_empty() => return Vec::new(),
@@ -112,7 +114,7 @@ pub(crate) async fn submit_blinded<B: Backend>(
 }
 
 impl<B: Backend> App<B> {
-    /// The decided block of a slot before Gloas, or since.
+    /// Waits for a slot's decided block. Fails if `since_gloas`, which reflects the route's version, does not match the slot's fork.
     async fn decided_block(
         &self,
         slot: &str,

@@ -1,4 +1,4 @@
-//! Limits the memory for request bodies over all connections together.
+//! Limits the total memory that request bodies use across all connections.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use axum::BoxError;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
-/// Bytes held for the bodies of all requests that are not yet answered.
+/// Tracks and limits the bytes held for the bodies of all requests that are still in progress.
 pub(crate) struct BodyBudget {
     held: AtomicUsize,
     max: usize,
@@ -27,7 +27,7 @@ pub(crate) struct CountedBody {
     reservation: Arc<Reservation>,
 }
 
-/// The budget is used up.
+/// The error for a request whose body would exceed the shared memory budget.
 #[derive(Debug, thiserror::Error)]
 #[error("too many concurrent large requests; try again")]
 pub(crate) struct BudgetExceeded;

@@ -1,5 +1,4 @@
-//! Answers of a beacon node that validator clients poll. Requests that come at the same time share one question to the
-//! beacon node.
+//! Caches the beacon node responses that validator clients poll for. Concurrent requests share a single query to the beacon node.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -9,7 +8,7 @@ use tokio::sync::Mutex;
 
 use super::ApiError;
 
-/// An answer that is kept for a while.
+/// A beacon node response that is cached for a limited time.
 pub(crate) struct Cached<T> {
     age_max: Duration,
     stale_on_failure: bool,
@@ -17,7 +16,7 @@ pub(crate) struct Cached<T> {
     last: Mutex<Option<Last<T>>>,
 }
 
-/// How often an answer was there, and how often it had to be asked for.
+/// Counters for a cache's hits and misses.
 #[derive(Clone, Default)]
 pub(crate) struct CacheUsage {
     pub(crate) hits: Counter,
@@ -30,22 +29,23 @@ struct Last<T> {
 }
 
 impl<T: Clone> Cached<T> {
-    /// Keeps an answer for `age_max`.
+    /// Creates a cache that keeps a response for `age_max`.
     pub(crate) fn new(age_max: Duration) -> Cached<T> {
         Cached { age_max, stale_on_failure: false, usage: CacheUsage::default(), last: Mutex::default() }
     }
 
-    /// Counts in these metrics.
+    /// Records the cache's hits and misses in these counters.
     pub(crate) fn counted(self, usage: CacheUsage) -> Cached<T> {
         Cached { usage, ..self }
     }
 
-    /// Keeps an answer for `age_max`, and longer while every new question fails.
+    /// Creates a cache that keeps a response for `age_max`, and keeps serving it after that for as long as refreshing it fails.
     pub(crate) fn stale_on_failure(age_max: Duration) -> Cached<T> {
         Cached { stale_on_failure: true, ..Cached::new(age_max) }
     }
 
-    /// The cached answer, or that of `send`. A failure is returned to all requests that wait for it, but not to later ones.
+    /// Returns the cached response, or fetches a new one with `send`. A failure is shared with the requests that are already waiting, but
+    /// not with later ones.
     pub(crate) async fn get_or<F>(&self, send: impl FnOnce() -> F) -> Result<T, ApiError>
     where
         F: Future<Output = Result<T, ApiError>>,

@@ -49,7 +49,8 @@ pub(crate) async fn register<B: Backend>(
     Ok(StatusCode::OK)
 }
 
-/// Clients send these lists for all validators when an epoch begins, so another thread than those of the duties decodes them.
+/// Reads a list and decodes it on a blocking thread. Clients send these lists for all validators at the start of an epoch, so decoding them
+/// must not delay the duties.
 async fn read<B: Backend, T: Send + 'static>(
     app: &App<B>,
     kind: Kind<T>,

@@ -119,7 +119,7 @@ impl Drop for ConnectionSlot {
 }
 
 impl ActiveRequest {
-    /// The body, which keeps the connection busy until it is written.
+    /// Wraps a response body so that the connection stays busy until the body is written.
     pub(crate) fn until_written(self, body: Body) -> Body {
         Body::new(ResponseBody { body, _request: self })
     }

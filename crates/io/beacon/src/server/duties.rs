@@ -1,4 +1,4 @@
-//! Duties of the beacon node, with group keys replaced by this node's share keys. Those of other validators stay
+//! Serves the beacon node's duty lists, with the cluster's group keys replaced by this node's share keys. Other validators' keys are
 //! unchanged.
 
 use std::collections::BTreeSet;
@@ -56,7 +56,7 @@ pub(crate) async fn proposer<B: Backend>(
     app.duties("proposer_duties", "v1/validator/duties/proposer", &epoch, None).await
 }
 
-/// `GET /eth/v2/validator/duties/proposer/{epoch}`: another dependent root.
+/// `GET /eth/v2/validator/duties/proposer/{epoch}`: differs from v1 in its dependent root.
 pub(crate) async fn proposer_v2<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(epoch): Path<String>,
@@ -77,7 +77,7 @@ impl<B: Backend> App<B> {
         let body = whole(body, LIST_BODY_MAX, self.config.body_timeout).await?;
         let mut indices: Vec<ValidatorIndex> = json(&body)?;
 
-        // A client that has old and new key shares names each validator twice. Teku would answer with each duty twice, and the client
+        // A client that has both old and new key shares lists each validator twice. Teku would then return each duty twice, and the client
         // would report the second as slashable.
         let mut seen = BTreeSet::new();
         indices.retain(|index| seen.insert(*index));

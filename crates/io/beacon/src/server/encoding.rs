@@ -1,4 +1,4 @@
-//! Answers in the encoding that the validator client prefers.
+//! Encodes responses as JSON or SSZ, whichever the validator client prefers.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderName, HeaderValue};
@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::api::{CONSENSUS_VERSION, Data, MediaType, Versioned};
 use crate::client::json_body;
 
-/// JSON in the plain envelope, or SSZ without envelope.
+/// Builds a response in JSON with the plain `data` envelope, or in SSZ without an envelope.
 pub(crate) fn plain<T: Serialize>(
     encoding: MediaType,
     data: T,
@@ -22,7 +22,7 @@ pub(crate) fn plain<T: Serialize>(
     }
 }
 
-/// An answer with its fork, in the JSON envelope or in a header.
+/// Builds a response that states its fork, in the JSON envelope or in a header.
 pub(crate) fn versioned<T: Serialize>(
     encoding: MediaType,
     fork: Fork,

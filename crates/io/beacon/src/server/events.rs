@@ -1,5 +1,5 @@
-//! The event stream for validator clients. With one beacon node it is that node's stream. With several, the heads are those that the node
-//! follows, and the other events come from the best beacon node; the validator client does not notice a change.
+//! The event stream for validator clients. With one beacon node, it relays that beacon node's stream. With several, it carries the heads
+//! that this node follows, and all other events come from the best beacon node. A failover is invisible to the validator client.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -22,17 +22,17 @@ use crate::api::HeadEvent;
 use crate::client::{EventItem, Events, encode_event};
 use crate::error::Problem;
 
-/// A comment is sent after this time without an event, so that both sides detect a dead connection.
+/// An SSE comment is sent as a keep-alive after this long without an event, so that both sides can detect a dead connection.
 const COMMENT_EVERY: Duration = Duration::from_secs(15);
-/// After this fraction of a request's time, the stream starts even if no beacon node has answered.
+/// The stream starts after the request timeout divided by this number, even if no beacon node has responded.
 const RESPONSE_SHARE: u32 = 8;
 const TOPICS_MAX: usize = 32;
 
 /// `GET /eth/v1/events?topics=…`
 ///
-/// Topics that the beacon node does not know are ignored. Some clients never retry after an error, so there is one only
-/// if no topic is left. Without a reachable beacon node the stream starts all the same and its events follow later, and
-/// so it does with a beacon node that answers only with its first event, which may take long before genesis.
+/// Topics that the beacon node does not support are ignored. Some clients never retry after an error, so the request fails only if no topic
+/// is left. If no beacon node is reachable, the stream starts anyway and its events follow later. The same applies if a beacon node does
+/// not respond until its first event, which can take a long time before genesis.
 pub(crate) async fn events<B: Backend>(
     State(app): State<Arc<App<B>>>,
     uri: Uri,
@@ -64,8 +64,8 @@ pub(crate) async fn events<B: Backend>(
     Ok((headers, Body::from_stream(all.scan((), |(), frame| std::future::ready(frame)))).into_response())
 }
 
-/// The events for a block that peers have and the beacon node lacks, one for each head topic that the client has subscribed to.
-/// The block's state root is not known, and no validator client uses that root.
+/// Builds the events for a block that peers have but the beacon node is missing, one for each head topic that the client subscribed to. The
+/// block's state root is unknown, but no validator client uses it.
 fn peers_head_frames(head: HeadEvent, fork: Fork, topics: &[String]) -> Vec<Bytes> {
     let mut frames = Vec::new();
     if topics.iter().any(|topic| topic == "head") {

@@ -1,4 +1,4 @@
-//! Voluntary exits, signed with a share.
+//! The handler for voluntary exits that a validator client has signed with a key share.
 
 use std::sync::Arc;
 

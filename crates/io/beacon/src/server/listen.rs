@@ -29,11 +29,11 @@ use super::{ServerConfig, Tls};
 use crate::api::ErrorBody;
 use crate::client::json_body;
 
-/// Most bytes of a request's line and headers. Larger requests are refused with 431.
+/// The maximum size of a request's line and headers, in bytes. Larger requests are rejected with 431.
 const HEADERS_SIZE_MAX: usize = 64 << 10;
-/// Most headers of a request.
+/// The maximum number of headers in a request.
 const HEADERS_MAX: usize = 100;
-/// Pause after a failed accept, for instance when the limit on open files is reached.
+/// The delay after a failed accept, which happens when the open file limit is reached, for instance.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 tokio::task_local! {
@@ -41,15 +41,15 @@ tokio::task_local! {
     static CONNECTION: ();
 }
 
-/// Whether the caller runs in the task of one connection. A panic there closes that connection and leaves all else running.
+/// Whether the caller is running in a task that serves an HTTP connection. A panic in such a task closes only that connection.
 pub fn is_serving_connection() -> bool {
     CONNECTION.try_with(|()| ()).is_ok()
 }
 
-/// Serves until `shutdown`. Running requests then have the drain timeout to end.
+/// Serves `router` until `shutdown` is cancelled. Requests in flight then have the drain timeout to finish.
 ///
 /// # Errors
-/// None so far; a connection that fails is logged.
+/// Currently never fails. A failed connection is only logged.
 pub async fn serve(
     listener: TcpListener,
     router: Router,
@@ -74,7 +74,7 @@ pub async fn serve(
     Ok(())
 }
 
-/// The next connection, once it has a slot; `None` at shutdown.
+/// Accepts the next connection and waits until it fits within the connection limit. Returns `None` on shutdown.
 async fn next_connection(
     listener: &TcpListener,
     limiter: &Arc<ConnectionLimiter>,
@@ -102,7 +102,7 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     }
 }
 
-/// HTTP/1.1, which all recorded validator clients speak. The header timeout also runs while a connection is idle.
+/// Configures HTTP/1.1, which all validator clients in the recorded traffic use. The header timeout also runs while a connection is idle.
 fn protocol(idle_timeout: Duration) -> http1::Builder {
     let mut protocol = http1::Builder::new();
     protocol.timer(TokioTimer::new());
@@ -112,7 +112,7 @@ fn protocol(idle_timeout: Duration) -> http1::Builder {
     protocol
 }
 
-/// Serves connections. They share its limits.
+/// Serves HTTP connections, and holds the configuration and limits that they share.
 struct ConnectionHandler {
     protocol: http1::Builder,
     config: ServerConfig,
@@ -189,9 +189,9 @@ impl ConnectionHandler {
     }
 }
 
-/// First byte of a TLS connection: a record of the handshake (RFC 8446 5.1).
+/// The first byte of a TLS connection: the content type of a handshake record (RFC 8446 5.1).
 const HANDSHAKE_RECORD: u8 = 0x16;
-/// Most bytes of a plain request that are read before the connection is closed.
+/// The maximum number of bytes to read from a plain HTTP request on the TLS port before closing the connection.
 const PLAIN_MAX: u64 = 64 << 10;
 
 /// Why a TLS connection was not accepted.

@@ -1,9 +1,8 @@
-//! The liveness of validators. Validator clients ask for it before they sign, to detect a second instance (doppelganger
-//! protection).
+//! Serves liveness queries, which validator clients make before they sign in order to detect a second instance (doppelganger protection).
 //!
-//! The cluster's own validators are always live, because the other nodes sign for them. A restarted validator client
-//! would take its own cluster for a second instance and stay silent or exit. So this node reports them as not live; the
-//! slashing ledger prevents double signing. For other validators it returns the beacon node's answer.
+//! The cluster's own validators are always live, because the other nodes sign for them. A restarted validator client would mistake its own
+//! cluster for a second instance, and stop signing or exit. So this node reports them as not live, and relies on the ledger to prevent
+//! double signing. For other validators, it returns the beacon node's response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,10 +20,10 @@ use super::{ApiError, App, Backend};
 use crate::api::{Data, LIST_BODY_MAX, MediaType};
 use crate::client::Liveness;
 
-/// Pause between two requests for validators that the chain does not know yet.
+/// The minimum interval between lookups of validators that are not on chain yet.
 const RETRY_AFTER: Duration = Duration::from_secs(12);
 
-/// The indices of those validators of the cluster that the chain knows. They never change.
+/// A cache of the indices of the cluster's validators that are on chain. An index never changes.
 #[derive(Default)]
 pub(crate) struct ClusterValidators(Mutex<Known>);
 
@@ -66,8 +65,8 @@ impl<B: Backend> App<B> {
         Ok(self.client.liveness(epoch, indices).await?)
     }
 
-    /// The indices of the cluster's validators. Asks a beacon node until it knows all of them. Known indices stay valid
-    /// if it fails.
+    /// Returns the indices of the cluster's validators, querying a beacon node while any are still unknown. If the query fails, the known
+    /// indices stay valid.
     async fn members(&self) -> Result<BTreeSet<ValidatorIndex>, ApiError> {
         let mut known = self.members.0.lock().await;
         let recent = known.requested_at.is_some_and(|at| at.elapsed() < RETRY_AFTER);

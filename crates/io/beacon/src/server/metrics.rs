@@ -1,4 +1,4 @@
-//! Metrics of the validator API, under the names operators' dashboards know.
+//! Metrics for the validator API, under the names that operators' existing dashboards use.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -14,9 +14,9 @@ use super::cached::CacheUsage;
 use crate::client::latency_buckets;
 use crate::labels::BoundedLabels;
 
-/// Different user agents shown.
+/// The maximum number of distinct user agents in metric labels.
 const USER_AGENTS_MAX: usize = 16;
-/// Different proxied paths shown.
+/// The maximum number of distinct proxied paths in metric labels.
 const PATHS_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -88,7 +88,7 @@ impl ServerMetrics {
         metrics
     }
 
-    /// Where the use of the cached answers of one endpoint is counted.
+    /// Returns the cache hit and miss counters for one API endpoint.
     pub(crate) fn cache(&self, endpoint: &'static str) -> CacheUsage {
         let count = |family: &Family<Endpoint, Counter>| family.get_or_create_owned(&Endpoint { endpoint });
         CacheUsage { hits: count(&self.cache_hits), misses: count(&self.cache_misses) }
@@ -117,7 +117,7 @@ impl ServerMetrics {
     }
 }
 
-/// The path with numbers and hashes left out, shortened.
+/// Turns a path into a metric label, by replacing numbers and hashes with `{}` and truncating it.
 fn template(path: &str) -> String {
     let general = |segment: &str| {
         let is_value = segment.starts_with("0x") || segment.bytes().all(|byte| byte.is_ascii_digit());

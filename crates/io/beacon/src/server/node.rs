@@ -1,4 +1,4 @@
-//! Requests about the chain and the beacon node itself.
+//! Handlers for requests about the chain and the beacon node itself: version, sync status, genesis, spec and head root.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,11 +18,11 @@ use super::{ApiError, App, Backend};
 use crate::api::{Data, MediaType, Syncing};
 use crate::client::json_body;
 
-/// How long the chain's configuration is cached. It changes only with a new version of the beacon node, and some
-/// clients ask three times a slot.
+/// How long the chain's configuration is cached. It changes only when the beacon node is upgraded, and some clients request it three times
+/// per slot.
 const SPEC_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// Cached answers to requests that validator clients repeat often.
+/// Cached responses to the requests that validator clients repeat often.
 pub(crate) struct PolledResponses {
     spec: Cached<Bytes>,
     syncing: Cached<Syncing>,
@@ -30,7 +30,7 @@ pub(crate) struct PolledResponses {
 }
 
 impl PolledResponses {
-    /// Some clients ask for the sync status three times a slot, so it is cached for a third of one.
+    /// Creates the caches. Some clients poll the sync status three times per slot, so it is cached for a third of a slot.
     pub(crate) fn new(spec: &Spec, metrics: &ServerMetrics) -> PolledResponses {
         let third = Duration::from_millis(spec.slot_duration_ms) / 3;
         PolledResponses {
@@ -51,7 +51,7 @@ pub(crate) async fn version<B: Backend>(State(app): State<Arc<App<B>>>) -> Json<
     Json(Data { data: Version { version: app.config.version.clone() } })
 }
 
-/// `GET /eth/v1/node/syncing`: the status of the beacon node that answers duty requests.
+/// `GET /eth/v1/node/syncing`: returns the sync status of the beacon node that serves duty requests.
 pub(crate) async fn syncing<B: Backend>(
     State(app): State<Arc<App<B>>>,
 ) -> Result<Json<Data<Syncing>>, ApiError> {
@@ -66,19 +66,19 @@ pub(crate) async fn genesis<B: Backend>(
     Ok(Json(Data { data: app.client.genesis().await? }))
 }
 
-/// `GET /eth/v1/config/spec`: the beacon node's answer unchanged, because some clients compare every key and exit on a
-/// difference. While no beacon node answers, the last answer is repeated.
+/// `GET /eth/v1/config/spec`: returns the beacon node's response unchanged, because some clients compare every key and exit on a mismatch.
+/// While no beacon node responds, the last response is served.
 pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Response, ApiError> {
     let send = || async { Ok(json_body(&app.client.spec_json().await?)) };
     let body = app.polled_responses.spec.get_or(send).await?;
     Ok(([(CONTENT_TYPE, MediaType::Json.as_str())], body).into_response())
 }
 
-/// `GET /eth/v1/beacon/blocks/head/root`: the block that sync committee members sign. Never cached, and a slow beacon
-/// node does not delay it, because the next one is asked as well. Prysm asks for each of its validators at once. These
-/// requests share one answer, since so many would delay the beacon node's contributions.
+/// `GET /eth/v1/beacon/blocks/head/root`: returns the block that sync committee members sign. It is never cached, and a slow beacon node
+/// does not delay it, because the next one is queried as well. Prysm sends one request per validator, all at once. These share one upstream
+/// query, since that many would delay the beacon node's contributions.
 ///
-/// A verified head is replaced by the one that the cluster signs.
+/// If the beacon node's head is verified, it is replaced by the head that the cluster signs.
 pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Json<Value>, ApiError> {
     let send = || async {
         let mut response = app.client.head_root_json().await?;

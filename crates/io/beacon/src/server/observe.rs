@@ -1,4 +1,4 @@
-//! Middleware of every route: metrics and a time limit.
+//! Middleware for every route, which records metrics and enforces the request timeout.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::{ApiError, App};
 use crate::api::MediaType;
 
-/// A route's name in metrics, and the application.
+/// The middleware's state: the route's name in metrics, and the shared server state.
 pub(crate) struct Observed<B> {
     pub(crate) name: &'static str,
     pub(crate) app: Arc<App<B>>,

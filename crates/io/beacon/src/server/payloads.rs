@@ -1,5 +1,5 @@
-//! Payloads (Gloas): the proposer preferences for them, the decided payload that a proposer built itself and its signature, and
-//! the attestations of the payload timeliness committee.
+//! Handlers for Gloas payloads: proposer preferences, the decided locally built payload and its signature, and the attestations of the
+//! payload timeliness committee.
 
 use std::sync::Arc;
 
@@ -35,8 +35,8 @@ pub(crate) async fn submit_proposer_preferences<B: Backend>(
     Ok(batch.submit(|items| app.backend.submit_preferences(items)).await)
 }
 
-/// `POST /eth/v1/validator/builder_preferences`: only the signatures matter, for the node knows itself which builders its cluster
-/// asks.
+/// `POST /eth/v1/validator/builder_preferences`: only the signatures are used, because the node already knows which builders its cluster
+/// uses.
 pub(crate) async fn submit_builder_preferences<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
@@ -52,8 +52,8 @@ pub(crate) async fn submit_builder_preferences<B: Backend>(
 
 const BLINDED: &str = "blinded payloads are not supported: configure the validator client to request each block with its payload";
 
-/// `GET /eth/v1/validator/execution_payload_envelopes/{slot}/{beacon_block_root}`: for clients that take the block without
-/// its payload.
+/// `GET /eth/v1/validator/execution_payload_envelopes/{slot}/{beacon_block_root}`: serves the payload to clients that fetched the block
+/// without it.
 pub(crate) async fn envelope<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path((slot, block)): Path<(String, String)>,
@@ -64,8 +64,8 @@ pub(crate) async fn envelope<B: Backend>(
     Ok(encoding::versioned(encoding, payload.fork(), payload.envelope(), Container::to_ssz))
 }
 
-/// `POST /eth/v1/beacon/execution_payload_envelopes`: with blobs or without, as a header says. Only the signature counts: the
-/// cluster has decided on the payload.
+/// `POST /eth/v1/beacon/execution_payload_envelopes`: a header says whether the body includes blobs. Only the signature is used, because
+/// the cluster has already decided on the payload.
 pub(crate) async fn submit<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
@@ -93,7 +93,7 @@ pub(crate) async fn submit<B: Backend>(
 const ATTESTATIONS: Kind<PayloadAttestationMessage> =
     Kind { name: "payload attestations", from_json: plain_json, ssz: plain_ssz() };
 
-/// `GET /eth/v1/validator/payload_attestation_data?slot`: answered when the cluster has decided.
+/// `GET /eth/v1/validator/payload_attestation_data?slot`: responds once the cluster has decided on the data.
 pub(crate) async fn attestation_data<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
@@ -102,7 +102,7 @@ pub(crate) async fn attestation_data<B: Backend>(
     app.payload_attestation_data(&headers, Query::of(&uri).required("slot")?).await
 }
 
-/// The same with the slot in the path, as the Beacon API had it first.
+/// `GET /eth/v1/validator/payload_attestation_data/{slot}`: the Beacon API's original form of this route, with the slot in the path.
 pub(crate) async fn attestation_data_by_path<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(slot): Path<String>,
@@ -123,7 +123,7 @@ pub(crate) async fn submit_attestations<B: Backend>(
 }
 
 impl<B: Backend> App<B> {
-    /// 204 when there is no block to vote on.
+    /// Responds with the decided payload attestation data, or with 204 if there is no block to attest to.
     async fn payload_attestation_data(&self, headers: &HeaderMap, slot: Slot) -> Result<Response, ApiError> {
         let encoding = accepted(headers)?;
         let Some(data) = self.backend.payload_attestation_data(slot).await? else {

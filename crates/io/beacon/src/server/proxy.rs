@@ -1,4 +1,4 @@
-//! Forwards queries and a list of submissions to a beacon node, and streams both bodies.
+//! Forwards queries and an allowlist of submissions to a beacon node, streaming the request and response bodies.
 
 use std::io;
 use std::sync::Arc;
@@ -40,7 +40,8 @@ const FORWARDED_POSTS: [&str; 13] = [
     "/prysm/v1/validators/performance",
 ];
 
-/// The fallback of all routes.
+/// The fallback handler, which forwards requests that match no route to a beacon node. A POST is forwarded only if its path is on the
+/// allowlist.
 pub(crate) async fn proxy<B: Backend>(
     State(app): State<Arc<App<B>>>,
     request: Request,

@@ -40,14 +40,14 @@ pub(crate) async fn whole(body: Body, limit: usize, wait: Duration) -> Result<By
     timeout(wait, reading).await.unwrap_or_else(|_| Err(late()))
 }
 
-/// Why a body did not arrive as a whole.
+/// Returns the API error for a request body that was cut off: 503 if the memory budget ran out, and 400 otherwise.
 pub(crate) fn broke_off(error: axum::Error) -> ApiError {
     let overload = error.source().is_some_and(|cause| cause.is::<BudgetExceeded>());
     let (status, reason) = if overload { (503, "overload") } else { (400, "bad_request") };
     ApiError::new(status, reason, format!("the request body was truncated: {error}"))
 }
 
-/// The encoding of the body; JSON if the request does not name one. 415 if it is not one of `allowed`.
+/// Returns the request body's encoding, which defaults to JSON. Fails with 415 if it is not one of `allowed`.
 pub(crate) fn media_type(headers: &HeaderMap, allowed: &[MediaType]) -> Result<MediaType, ApiError> {
     let Some(value) = headers.get(CONTENT_TYPE) else { return Ok(MediaType::Json) };
     let media = value.to_str().ok().and_then(MediaType::of_content_type);
@@ -61,7 +61,7 @@ pub(crate) fn media_type(headers: &HeaderMap, allowed: &[MediaType]) -> Result<M
     })
 }
 
-/// The encoding that the client prefers for the answer. 406 if it accepts neither.
+/// Returns the response encoding that the client prefers. Fails with 406 if it accepts neither JSON nor SSZ.
 pub(crate) fn accepted(headers: &HeaderMap) -> Result<MediaType, ApiError> {
     let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     let refuse = || {
@@ -90,7 +90,7 @@ pub(crate) fn named_fork(headers: &HeaderMap) -> Result<Option<Fork>, ApiError> 
     fork.with_aggregates().map(Some).map_err(|error| unsupported_fork(&error))
 }
 
-/// The refusal of a body whose fork is not supported.
+/// Returns the error for a request body whose fork is not supported.
 pub(crate) fn unsupported_fork(error: &dyn std::fmt::Display) -> ApiError {
     ApiError::new(400, "unsupported_fork", format!("header Eth-Consensus-Version: {error}"))
 }
@@ -100,7 +100,7 @@ pub(crate) fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     serde_json::from_slice(body).map_err(|error| ApiError::bad_request(format!("malformed JSON: {error}")))
 }
 
-/// A value of the path or the query.
+/// Parses a path segment or a query parameter. `what` describes it in the error message.
 pub(crate) fn parse<T>(text: &str, what: &str) -> Result<T, ApiError>
 where
     T: FromStr,
@@ -120,7 +120,7 @@ pub(crate) fn plain_id<'a>(text: &'a str, what: &str) -> Result<&'a str, ApiErro
     Ok(text)
 }
 
-/// The parameters of a query.
+/// The parameters in a request's query string.
 pub(crate) struct Query(Vec<(String, String)>);
 
 impl Query {
@@ -129,7 +129,7 @@ impl Query {
         Query(pairs.map(|(name, value)| (name.into_owned(), value.into_owned())).collect())
     }
 
-    /// A parameter that must be there.
+    /// Parses a required query parameter.
     pub(crate) fn required<T>(&self, name: &str) -> Result<T, ApiError>
     where
         T: FromStr,
@@ -139,7 +139,7 @@ impl Query {
             .ok_or_else(|| ApiError::bad_request(format!("query parameter {name} is missing")))
     }
 
-    /// A parameter that may be there.
+    /// Parses an optional query parameter.
     pub(crate) fn optional<T>(&self, name: &str) -> Result<Option<T>, ApiError>
     where
         T: FromStr,
@@ -149,7 +149,7 @@ impl Query {
         value.map(|(_, value)| parse(value, &format!("query parameter {name}"))).transpose()
     }
 
-    /// A list: the parameter repeated, or its values with commas, or both.
+    /// Returns the values of a list parameter, which may be repeated, comma-separated or both.
     pub(crate) fn list(&self, name: &str) -> Vec<String> {
         let values = self.0.iter().filter(|(key, _)| key == name);
         let parts = values.flat_map(|(_, value)| value.split(','));

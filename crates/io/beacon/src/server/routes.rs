@@ -15,7 +15,7 @@ use super::{
     exits, liveness, node, payloads, proxy, sync, validators,
 };
 
-/// All routes. A known path with another method goes to the proxy, too.
+/// Builds the router with all routes. A request for a known path with a different method also goes to the proxy.
 pub(crate) fn router<B: Backend>(app: Arc<App<B>>) -> Router {
     let table = Table { router: Router::new(), app: app.clone() };
     let table = duty_routes(table);
@@ -48,7 +48,7 @@ fn duty_routes<B: Backend>(table: Table<B>) -> Table<B> {
         .post("submit_blinded_block_v2", "/eth/v2/beacon/blinded_blocks", blocks::submit_blinded::<B>)
 }
 
-/// What Gloas brings.
+/// Adds the routes that Gloas introduces.
 fn payload_routes<B: Backend>(table: Table<B>) -> Table<B> {
     let block = "/eth/v4/validator/blocks/{slot}";
     let envelope = "/eth/v1/validator/execution_payload_envelopes/{slot}/{block}";
@@ -128,8 +128,8 @@ fn node_routes<B: Backend>(table: Table<B>) -> Table<B> {
         .get("events", "/eth/v1/events", events::events::<B>)
 }
 
-/// Endpoints of older versions. They must not be forwarded, or a validator client could sign without the cluster's
-/// agreement.
+/// Adds routes that reject outdated endpoint versions. These requests must not be forwarded, or a validator client could sign without the
+/// cluster's agreement.
 fn old_routes<B: Backend>(table: Table<B>) -> Table<B> {
     table
         .post("submit_attestations_v1", "/eth/v1/beacon/pool/attestations", old_version)
@@ -141,8 +141,8 @@ fn old_routes<B: Backend>(table: Table<B>) -> Table<B> {
         .get("proposer_config", "/proposer_config", no_proposer_config)
 }
 
-/// Duty requests and submissions of later forks, and of endpoint versions that are not in the tables above. They must
-/// not be forwarded, because that would bypass the cluster.
+/// Adds routes that reject the duty requests and submissions of later forks and unknown endpoint versions. These must not be forwarded,
+/// because that would bypass the cluster.
 fn newer_routes<B: Backend>(mut table: Table<B>) -> Table<B> {
     for path in ["/eth/{version}/validator/{*rest}", "/eth/v4/{*rest}"] {
         let unsupported = get(later_fork).post(later_fork);
@@ -194,20 +194,20 @@ impl<B: Backend> Table<B> {
     }
 }
 
-/// An endpoint of an older version.
+/// Rejects a request for an outdated version of an endpoint.
 async fn old_version(uri: Uri) -> ApiError {
     let message = "is not supported; use the newest version of the endpoint by enabling the validator client's distributed mode";
     ApiError::not_found(format!("{:.128} {message}", uri.path()))
 }
 
-/// A duty of a later fork or endpoint version, which this release does not support.
+/// Rejects a request for a duty of a later fork or endpoint version, which this release does not support.
 async fn later_fork(uri: Uri) -> ApiError {
     let message = "is for a duty that this release does not support, and forwarding it would bypass the cluster; if \
                    the chain forks soon, install a newer release";
     ApiError::not_found(format!("{:.128} {message}", uri.path()))
 }
 
-/// Some validator clients ask here for fee recipients.
+/// Rejects a request for the proposer config, from which some validator clients fetch fee recipients. The cluster lock sets those instead.
 async fn no_proposer_config() -> ApiError {
     ApiError::not_found("the cluster lock sets the fee recipients; remove the proposer config URL")
 }

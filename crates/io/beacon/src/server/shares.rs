@@ -1,4 +1,4 @@
-//! Translates between share keys and group keys in requests and answers.
+//! Translates between share keys and group keys in requests and responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,8 @@ use serde_json::value::RawValue;
 
 use super::ApiError;
 
-/// This node's shares: the validator client knows a validator by its share key, the beacon chain by its group key.
+/// Maps between this node's share keys and the validators' group keys. The validator client identifies a validator by its share key, and
+/// the beacon chain by its group key.
 #[derive(Clone, Debug, Default)]
 pub struct Shares {
     groups: BTreeMap<ShareKey, GroupKey>,
@@ -30,7 +31,7 @@ impl Shares {
         Shares { others: others.into_iter().collect(), ..self }
     }
 
-    /// The validator behind a share key of this node.
+    /// Returns the group key of the validator that one of this node's share keys belongs to.
     pub(crate) fn group_of(&self, share: &ShareKey) -> Option<GroupKey> {
         self.groups.get(share).copied()
     }
@@ -50,7 +51,7 @@ impl Shares {
         self.shares.keys()
     }
 
-    /// A validator id for the beacon node: a share key becomes its group key. Other ids stay unchanged.
+    /// Translates a validator id for the beacon node: a share key becomes its group key, and other ids are unchanged.
     pub(crate) fn to_group_id(&self, id: &str) -> String {
         let key = id.parse().ok().and_then(|key| self.group_of(&ShareKey(key)));
         key.map_or_else(|| id.to_owned(), |group| group.to_string())
@@ -73,9 +74,11 @@ impl Shares {
         Err(ApiError::bad_request(message))
     }
 
-    /// Replaces the group keys at the end of `path` by share keys. Keys in `requested` stay: the client asked for them as group
-    /// keys. The JSON stays text, because its tree would take five times the memory. So odd JSON, such as a field that comes
-    /// twice, reaches the client as it is; a beacon node that lies could as well leave the entry out.
+    /// Replaces the group keys at `path` in the JSON with share keys. Keys in `requested` are kept, because the client requested them as
+    /// group keys.
+    ///
+    /// The JSON is edited as text, because a parsed tree would take five times the memory. So unusual JSON, such as a duplicate field,
+    /// reaches the client unchanged. That is harmless, since a malicious beacon node could just as well omit the entry.
     pub(crate) fn use_share_keys(
         &self,
         json: &mut Box<RawValue>,
@@ -107,7 +110,7 @@ impl Shares {
     }
 }
 
-/// Visits the values at the end of a path of field names, in the order of the text. A list on the way stands for each of its objects.
+/// Calls `found` for each value at a path of field names, in document order. If the path crosses an array, each of its objects is visited.
 fn visit<'a>(json: &'a RawValue, path: &[&str], found: &mut impl FnMut(&'a RawValue)) {
     let Some((name, rest)) = path.split_first() else { return found(json) };
     let objects: Vec<&RawValue> = serde_json::from_str(json.get()).unwrap_or_else(|_| vec![json]);

@@ -1,4 +1,4 @@
-//! Sync committee messages, contributions, and the signed contributions of aggregators.
+//! Handlers for sync committee messages, contributions, and the aggregators' signed contributions.
 
 use std::sync::Arc;
 
@@ -36,8 +36,8 @@ pub(crate) async fn submit_messages<B: Backend>(
     Ok(batch.submit(|items| app.backend.submit_sync_messages(items)).await)
 }
 
-/// `GET /eth/v1/validator/sync_committee_contribution?slot&subcommittee_index&beacon_block_root`: answered when the
-/// cluster has agreed on the contribution.
+/// `GET /eth/v1/validator/sync_committee_contribution?slot&subcommittee_index&beacon_block_root`: responds once the cluster has agreed on
+/// the contribution.
 pub(crate) async fn contribution<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,

@@ -21,9 +21,9 @@ const AUTHORITY: &str = "the TLS client CA";
 /// The PEM files for TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The node's certificate, then those between it and a root.
+    /// The node's certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
-    /// Its private key (PKCS #8, PKCS #1 or SEC 1), not encrypted.
+    /// The certificate's unencrypted private key (PKCS #8, PKCS #1 or SEC 1).
     pub key: PathBuf,
     /// The certificates of the clients that may connect, or of the authorities that signed them. `None`: every client
     /// may connect.
@@ -42,7 +42,7 @@ struct Loaded {
     stamps: Stamps,
 }
 
-/// When each file was last written, and its length.
+/// Each TLS file's modification time and length, used to detect changes.
 type Stamps = Vec<Option<(SystemTime, u64)>>;
 
 /// Why a TLS file cannot be used.
@@ -51,22 +51,22 @@ type Stamps = Vec<Option<(SystemTime, u64)>>;
 pub enum TlsError {
     /// A file cannot be read.
     Read {
-        /// What the file is.
+        /// A description of the file, such as "the TLS key".
         what: &'static str,
-        /// Where it should be.
+        /// The file's path.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         cause: io::Error,
     },
     /// A file has the wrong content.
     Unusable {
-        /// What the file is.
+        /// A description of the file, such as "the TLS key".
         what: &'static str,
-        /// Where it is.
+        /// The file's path.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file's content.
         why: String,
-        /// What to do.
+        /// Advice for the operator on how to fix the file.
         help: &'static str,
     },
 }
@@ -99,8 +99,8 @@ impl Tls {
         Ok(Tls { files, loaded: Arc::new(Mutex::new(Loaded { config, stamps })) })
     }
 
-    /// The configuration for the next handshake. Reads changed files again. If they are not usable, for instance
-    /// because only one of them is written yet, the previous configuration stays.
+    /// Returns the configuration for the next handshake, reloading the files if they have changed. If they are unusable, for instance
+    /// because only one has been replaced so far, the previous configuration is kept.
     pub(crate) fn current(&self) -> Arc<ServerConfig> {
         let mut loaded = self.loaded.lock();
         let now = stamps(&self.files);

@@ -1,4 +1,4 @@
-//! Validators of a state: asked by share key, answered with share key; the beacon node sees group keys.
+//! Handlers for validator queries. The validator client sends and receives share keys, while the beacon node sees group keys.
 
 use std::sync::Arc;
 
@@ -85,7 +85,8 @@ impl<B: Backend> App<B> {
     }
 }
 
-/// The registry of a public network is larger than an answer may be.
+/// Converts an error, and advises requesting fewer validators if the response was too large. A public network's full validator registry
+/// exceeds the size limit.
 fn explain_size(error: Error) -> ApiError {
     let too_large = |problem: &Problem| matches!(problem, Problem::TooLarge { limit: Limits::VALIDATORS });
     match &error {

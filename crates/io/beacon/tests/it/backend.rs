@@ -31,9 +31,9 @@ pub(crate) const SHARE: PublicKeyBytes = PublicKeyBytes([0x11; 48]);
 pub(crate) const ANOTHERS: PublicKeyBytes = PublicKeyBytes([0x33; 48]);
 pub(crate) const STRANGER: PublicKeyBytes = PublicKeyBytes([0xee; 48]);
 
-/// Answers for every slot except 404, where nothing is decided, and 999, where it never answers. Odd validators are not
-/// of the cluster: their items are refused, and they never aggregate. Records what is submitted. Blocks from slot 1000 on are
-/// of Gloas. A node holds the payloads of slots 555 and 1555.
+/// A mock backend that records what is submitted. It serves every slot except 404, where nothing is decided, and 999, where it never
+/// responds. Odd validators are not in the cluster: their items are rejected, and they never aggregate. Blocks from slot 1000 on are Gloas
+/// blocks. The payloads of slots 555 and 1555 are held by a node, not included in the block.
 #[derive(Clone, Default)]
 pub(crate) struct TestBackend {
     pub(crate) given: Arc<Mutex<Given>>,
@@ -52,9 +52,9 @@ pub(crate) struct Given {
     pub(crate) payload_votes: Vec<PayloadAttestationMessage>,
     pub(crate) preferences: Vec<SignedProposerPreferences>,
     pub(crate) builder_requests: Vec<SignedBuilderRequestAuth>,
-    /// The votes that aggregates were asked for.
+    /// The attestation data roots for which aggregates were requested.
     pub(crate) votes: Vec<Root>,
-    /// How often the backend was asked for aggregators.
+    /// How many aggregator queries the backend has received.
     pub(crate) queries: usize,
     /// The head that peers have, for each event stream that begins.
     pub(crate) peers_head: Option<beacon::api::HeadEvent>,
@@ -321,7 +321,7 @@ pub(crate) fn spec() -> Spec {
     Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
 }
 
-/// Status and error body of an answer that should be an error of the Beacon API.
+/// Returns the status and error body of a response that is expected to be a Beacon API error.
 pub(crate) async fn rejection(response: reqwest::Response) -> (u16, beacon::api::ErrorBody) {
     let status = response.status().as_u16();
     let text = response.text().await.expect("a body");

@@ -1,4 +1,4 @@
-//! Which endpoint is asked, and what happens when it fails.
+//! Tests which endpoint is queried, and what happens when it fails.
 
 use std::future::pending;
 use std::time::Duration;
@@ -212,7 +212,7 @@ async fn a_synced_node_is_preferred_to_a_syncing_one() {
     }
 }
 
-/// A syncing beacon node that answers everything at once.
+/// Starts a syncing beacon node that responds immediately.
 async fn behind() -> Node {
     let syncing = r#"{"data":{"head_slot":"5","sync_distance":"64","is_syncing":true}}"#;
     let version = r#"{"data":{"version":"behind"}}"#;

@@ -29,12 +29,12 @@ fn soon() -> Instant {
     Instant::now() + Duration::from_secs(60)
 }
 
-/// Asks no builder, and takes bids from the network at this weight.
+/// Returns a config that queries no builder, and accepts bids from the network with this boost factor.
 fn wanting(builder_boost_factor: u64) -> BuilderConfig {
     BuilderConfig { builder_boost_factor, ..BuilderConfig::default() }
 }
 
-/// The answer of a beacon node that prefers SSZ, and of one that only has JSON.
+/// Returns the proposal as two responses: from a beacon node that prefers SSZ, and from one that supports only JSON.
 fn responses(proposal: &Proposal) -> [axum::response::Response; 2] {
     let included = if proposal.blinded() { "false" } else { "true" };
     let headers = [

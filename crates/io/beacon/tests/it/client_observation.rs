@@ -12,8 +12,8 @@ use crate::node::{Node, client};
 const BLINDED: &str = "/eth/v1/beacon/blinded_blocks";
 const FULL: &str = "/eth/v2/beacon/blocks";
 
-/// Serves blocks under `path`. Slot 6 is empty. A block that is requested by its root has other sync committee bits, so that a test can
-/// tell a cached response from a new one.
+/// Serves blocks under `path`. Slot 6 is empty. A block that is requested by its root has different sync committee bits, so that a test can
+/// distinguish a cached response from a new one.
 fn blocks(path: &str, payload_field: &'static str) -> Router {
     let block = move |Path(id): Path<String>| async move {
         let (slot, bits) = id.parse().map_or((5, "0x02"), |slot| (slot, "0x01"));

@@ -27,7 +27,7 @@ fn soon() -> Instant {
     Instant::now() + Duration::from_secs(60)
 }
 
-/// The answers of a beacon node in their order, the last one for all that follow.
+/// Returns the routes of a beacon node that sends these responses in order, and then repeats the last one.
 fn node_responding(responses: Vec<(StatusCode, &'static str)>) -> Router {
     let requested = Arc::new(AtomicUsize::new(0));
     let response = move || {

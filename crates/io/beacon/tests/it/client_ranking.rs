@@ -1,4 +1,4 @@
-//! The caller's ranking decides which endpoints are asked, and an endpoint that hangs delays no answer.
+//! Tests that the caller's ranking decides which endpoints are queried, and that a hung endpoint does not delay the response.
 
 use std::future::pending;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Answers of honest and hostile beacon nodes. All are read with limits.
+//! Tests decoding the responses of honest and hostile beacon nodes, and the limits on reading them.
 
 use axum::body::Body;
 use axum::http::StatusCode;

@@ -1,4 +1,4 @@
-//! Submissions go to every endpoint, and their refusals of single items are combined.
+//! Tests that submissions go to every endpoint, and that their rejections of individual items are combined.
 
 use axum::Router;
 use axum::http::StatusCode;
@@ -87,7 +87,7 @@ async fn items_that_could_not_be_broadcast_are_not_refused() {
     client([node.url()]).submit_attestations(Fork::Fulu, &attestations()).await.expect("a peer was faster");
 }
 
-/// Some beacon nodes answer 500 to submissions that another node of the cluster was faster with.
+/// Some beacon nodes return 500 for a submission that another node of the cluster sent first.
 #[tokio::test]
 async fn a_node_that_knows_every_refused_item_stays_healthy() {
     let named = |router: Router, name: &'static str| {

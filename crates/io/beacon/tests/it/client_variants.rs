@@ -46,14 +46,14 @@ impl Lighthouse {
         self.post(path, body).await.json().await.expect("JSON")
     }
 
-    /// One question per key.
+    /// Looks up a validator's index, with one request per key.
     async fn find(&self, key: PublicKeyBytes) -> Value {
         let response = self.get(&format!("{VALIDATORS}/{key}")).await;
         assert_eq!(response["data"]["validator"]["pubkey"], json!(key));
         response["data"]["index"].clone()
     }
 
-    /// What it asks about three times a slot, and once.
+    /// Sends one slot's polling requests: the sync status and the spec three times, and the others once.
     async fn poll(&self) {
         for _ in 0..3 {
             assert_eq!(self.get("/eth/v1/node/syncing").await["data"]["is_syncing"], false);
@@ -63,7 +63,7 @@ impl Lighthouse {
         assert_eq!(self.get("/eth/v1/beacon/blocks/head/root").await["data"]["root"], json!(HEAD));
     }
 
-    /// One question with one entry.
+    /// Sends a sync committee selection request with a single entry.
     async fn selection(&self, validator: ValidatorIndex, slot: u64, subcommittee: u64) {
         let entry = |proof| {
             json!({ "validator_index": validator, "slot": slot.to_string(),
@@ -103,7 +103,7 @@ impl Lighthouse {
 #[tokio::test]
 async fn lighthouse_requests_one_key_and_one_selection_at_a_time_and_polls() {
     const SLOTS: u64 = 5;
-    // The six selections of a slot are under way at once, and each is answered only when all are there.
+    // A slot's six selection requests are in flight at once, and none gets a response until all have arrived.
     let script = script().responding_selections_in(6);
     let (node, api) = script.start(ServerConfig::default()).await;
     let lighthouse = Lighthouse { api };
@@ -167,7 +167,7 @@ impl Vero {
         self.exchange("POST", path, Some(body), "transfer-encoding: chunked\r\n").await
     }
 
-    /// A request and its answer, which is JSON or nothing.
+    /// Sends a request and returns the response body, which is JSON or empty.
     async fn exchange(&mut self, method: &str, path: &str, body: Option<String>, more: &str) -> Value {
         let length = match &body {
             Some(body) if more.is_empty() => format!("content-length: {}\r\n", body.len()),

@@ -1,4 +1,4 @@
-//! A mock beacon node: a router on port 0 that records what it was asked.
+//! A mock beacon node: a router on port 0 that records the requests it receives.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -18,7 +18,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinHandle;
 use url::Url;
 
-/// What the mock was asked.
+/// A request that the mock beacon node received.
 #[derive(Clone, Debug)]
 pub(crate) struct ReceivedRequest {
     pub(crate) line: String,
@@ -42,7 +42,7 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// A node of the test network that also answers `routes`.
+    /// Starts a mock beacon node on the test network that also serves `routes`.
     pub(crate) async fn start(routes: Router) -> Node {
         Node::start_on_network(routes, "0x00000001").await
     }
@@ -67,12 +67,12 @@ impl Node {
         format!("http://{}", self.address).parse().expect("an address makes a URL")
     }
 
-    /// Everything asked but for the genesis, as `GET /path?query`.
+    /// Returns all received requests except those for the genesis, as `GET /path?query`.
     pub(crate) fn request_lines(&self) -> Vec<String> {
         self.requests().into_iter().map(|request| request.line).collect()
     }
 
-    /// How often it was asked for its genesis.
+    /// Returns how many genesis requests the mock has received.
     pub(crate) fn checks(&self) -> usize {
         let all = self.log.lock().expect("no panic while recording").len();
         all - self.requests().len()

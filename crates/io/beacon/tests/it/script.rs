@@ -62,7 +62,7 @@ impl Script {
         Script { validators, ..Script::default() }
     }
 
-    /// Answers selections only when so many questions are there at once, as if each completed the others.
+    /// Delays the responses to selection requests until this many are waiting, as if each were needed to complete the others.
     pub(crate) fn responding_selections_in(self, queries: usize) -> Script {
         Script { gate: Some(Arc::new(Barrier::new(queries))), ..self }
     }

@@ -12,7 +12,7 @@ const SUBMISSION: &str = "POST /eth/v1/beacon/pool/bls_to_execution_changes";
 const LOCAL: &str = "host: 127.0.0.1:3600";
 const BROWSER: &str = "user-agent: Mozilla/5.0";
 
-/// The status of the answer. The request is written by hand, because an HTTP client would tidy its path.
+/// Sends a request and returns the response status. The request is written by hand, because an HTTP client would normalise its path.
 async fn status(api: &Api, request: &str, headers: &[&str]) -> u16 {
     let headers = headers.join("\r\n");
     let request = format!("{request} HTTP/1.1\r\n{headers}\r\nconnection: close\r\n\r\n");

@@ -24,7 +24,7 @@ async fn api(config: ServerConfig) -> (Node, Api) {
     (node, api)
 }
 
-/// What a raw connection answers until it is closed.
+/// Sends raw bytes, and returns everything that the server sends until it closes the connection.
 async fn raw(api: &Api, request: &[u8]) -> String {
     let mut stream = TcpStream::connect(api.address).await.expect("it listens");
     stream.write_all(request).await.expect("it reads");

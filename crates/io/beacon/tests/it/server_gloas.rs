@@ -1,4 +1,4 @@
-//! What validator clients ask for and hand in from Gloas on.
+//! Tests the requests and submissions that validator clients make from Gloas on.
 
 use axum::Router;
 use axum::routing::post;

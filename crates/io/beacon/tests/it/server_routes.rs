@@ -1,4 +1,4 @@
-//! Which requests the node answers, and which it forwards.
+//! Tests which requests the node handles itself, and which it forwards.
 
 use axum::Router;
 use axum::routing::{any, get, post};

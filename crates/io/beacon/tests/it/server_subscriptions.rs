@@ -1,4 +1,4 @@
-//! Subscriptions go to every beacon node: each of them may be asked for the aggregate.
+//! Tests that subscriptions go to every beacon node, since the aggregate may be requested from any of them.
 
 use std::time::Duration;
 

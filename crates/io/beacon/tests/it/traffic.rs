@@ -1,7 +1,7 @@
-//! Replays recorded traffic of real validator clients. Every request must get an answer that its client accepts.
+//! Replays recorded traffic from real validator clients. Every request must get a response that its client accepts.
 //!
-//! The recordings are stored outside the repository. Long bodies were truncated; `rebuild.rs` completes them with the
-//! same shape and length.
+//! The recordings are stored outside the repository. Long bodies were truncated; `rebuild.rs` completes them with the same shape and
+//! length.
 
 mod expect;
 mod rebuild;
@@ -87,7 +87,7 @@ async fn vero_is_served_as_it_expects() {
     replayed("vero-1.4.1", counts).await;
 }
 
-/// Replays a recording in its order and checks each answer, and how many requests of each kind there were.
+/// Replays a recording in order, and checks each response and the number of requests of each kind.
 async fn replayed(name: &str, expected: &str) {
     let recorded = recording::recorded(name);
     let requests: Vec<Request> = recorded.iter().map(Request::of).collect();
@@ -204,7 +204,7 @@ impl<'a> Request<'a> {
 }
 
 impl Recorded {
-    /// How many blobs came with the block that was answered: each has 131 072 bytes, and 128 proofs of 48.
+    /// Returns the number of blobs in the recorded block response. Each takes 131,072 bytes, plus 128 proofs of 48 bytes.
     fn blobs(&self) -> usize {
         let size = self.response.as_ref().and_then(|response| response["ssz_bytes"].as_u64()).unwrap_or(0);
         usize::try_from(size).expect("a size") / (131_072 + 128 * 48)

@@ -20,7 +20,7 @@ fn own(name: &str, key: &KeyPair, last_year: i32) -> Certificate {
 /// Later than any test.
 const FAR: i32 = 3000;
 
-/// Asks a server that shows the first certificate, trusting the others.
+/// Sends a request to a server that presents the certificate `shown`, from a client that trusts only `trusted`.
 async fn send_request(shown: &Certificate, key: &KeyPair, trusted: &[&Certificate]) -> Result<(), String> {
     let files = Files::of(&(shown.pem(), key.serialize_pem()));
     let node = Node::start(Router::new()).await;

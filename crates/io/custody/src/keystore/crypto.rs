@@ -1,4 +1,4 @@
-//! Encryption and decryption of EIP-2335.
+//! Encrypts and decrypts a keystore's secret as EIP-2335 specifies.
 
 use aes::Aes128;
 use ctr::Ctr128BE;

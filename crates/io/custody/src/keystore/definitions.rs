@@ -17,7 +17,7 @@ pub(super) const NAME: &str = "validator_definitions.yml";
 /// The size limit of the definitions file, which is enough for about 30,000 validators.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Where a keystore's own password is.
+/// The location of a keystore's individual password, as opposed to the shared passphrase.
 #[derive(Clone, Debug)]
 pub(super) enum OwnPassword {
     /// The password is in a separate file.
@@ -35,7 +35,7 @@ impl OwnPassword {
     }
 }
 
-/// What the definitions files of a directory say.
+/// The passwords and disabled keys from a directory's `validator_definitions.yml` files.
 #[derive(Default)]
 pub(super) struct Definitions {
     /// The passwords by public key.
@@ -43,22 +43,22 @@ pub(super) struct Definitions {
     disabled: BTreeSet<PublicKeyBytes>,
 }
 
-/// The mapping of one validator.
+/// One validator's YAML mapping in the definitions file, as it is being parsed.
 #[derive(Default)]
 struct Entry {
     line: usize,
-    /// A field whose value is a list, a mapping or an alias has an empty text.
+    /// The entry's fields by name. A value that is a list, a mapping or an alias is stored as an empty string.
     fields: BTreeMap<String, Zeroizing<String>>,
     /// The name of the field whose value comes next.
     open_field: Option<String>,
 }
 
 impl Definitions {
-    /// Adds what a definitions file says. A password file that does not exist is ignored, because its path may be valid only inside a
-    /// container.
+    /// Reads a definitions file, and adds its passwords and disabled keys. A password file that does not exist is ignored, because its path
+    /// may be valid only inside a container.
     ///
     /// # Errors
-    /// The file does not say of each validator whether it is enabled. So any key may be disabled.
+    /// Fails unless the file states whether each validator is enabled, since any key might otherwise be disabled.
     pub(super) fn read(&mut self, path: &Path) -> Result<(), Error> {
         let unusable = |why: String| Error::Definitions { path: path.to_owned(), why };
         if !path.is_file() {
@@ -77,7 +77,7 @@ impl Definitions {
         Ok(())
     }
 
-    /// Whether a keystore with this public key may be disabled. One that does not name its key may be any of the disabled ones.
+    /// Whether a keystore with this public key may be disabled. A keystore that declares no key could be any of the disabled ones.
     pub(super) fn may_disable(&self, key: Option<PublicKeyBytes>) -> bool {
         match key {
             Some(key) => self.disabled.contains(&key),
@@ -87,7 +87,7 @@ impl Definitions {
 }
 
 impl Entry {
-    /// Takes the next item of the mapping. The items alternate between a field's name and its value.
+    /// Consumes the next item of the YAML mapping. The items alternate between a field's name and its value.
     fn take(&mut self, item: String, line: usize) -> Result<(), String> {
         if let Some(name) = self.open_field.take() {
             self.fields.insert(name, Zeroizing::new(item));
@@ -158,7 +158,8 @@ fn entries(text: &str) -> Result<Vec<Entry>, String> {
     if has_list { Ok(entries) } else { Err("line 1 is not the start of a validator list".to_owned()) }
 }
 
-/// The parser takes a line that begins with a tab for the rest of the value before it, and names the line of that value.
+/// Builds the message for a YAML syntax error. The parser treats a line that starts with a tab as a continuation of the previous value, and
+/// reports that value's line, so this corrects the line number.
 fn not_yaml(text: &str, line: usize) -> String {
     if text.lines().nth(line).is_some_and(|next| next.starts_with('\t')) {
         return format!("line {} begins with a tab, which YAML does not allow", line + 1);

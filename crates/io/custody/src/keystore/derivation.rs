@@ -24,7 +24,7 @@ const MAX_PBKDF2_ROUNDS: u32 = 1 << 24;
 
 const MAX_SALT_BYTES: usize = 1024;
 
-/// How the decryption key is derived.
+/// A keystore's key derivation function and its parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "function", rename_all = "lowercase")]
 pub(super) enum Kdf {
@@ -106,7 +106,7 @@ impl Kdf {
         }
     }
 
-    /// A hash of the cost and the salt. Together with the password, they decide the derived key.
+    /// Returns a hash of the cost parameters and the salt, which together with the password determine the derived key.
     pub(super) fn hash(&self) -> [u8; 32] {
         let salt = match self {
             Kdf::Pbkdf2 { params, .. } => &params.salt,
@@ -116,7 +116,7 @@ impl Kdf {
         Sha256::new().chain_update(cost.as_flattened()).chain_update(&salt.0).finalize().into()
     }
 
-    /// Memory that deriving takes.
+    /// Returns the memory needed for the key derivation, in bytes.
     pub(super) fn memory_bytes(&self) -> u64 {
         match self {
             Kdf::Scrypt { params, .. } => params.memory_bytes(),

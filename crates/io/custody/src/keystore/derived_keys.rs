@@ -1,4 +1,4 @@
-//! Remembers the results of key derivations, so that keystores with the same salt and password need only one.
+//! Caches the results of key derivations, so that keystores with the same salt and password need only one derivation.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -32,7 +32,7 @@ impl DerivedKeys {
         self.0.lock().get(&derivation_id(kdf, password))?.get()?.clone().ok()
     }
 
-    /// Takes a decryption key that an earlier process has derived.
+    /// Adds a decryption key that an earlier process derived.
     pub(super) fn insert(&self, kdf: &Kdf, password: &Passphrase, key: Key) {
         self.0.lock().insert(derivation_id(kdf, password), Arc::new(OnceLock::from(Ok(key))));
     }

@@ -25,14 +25,14 @@ use crate::keyring::Keyring;
 /// The limit on the memory that all decrypting threads may use together.
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
 
-/// A secret and the file it came from.
+/// A decrypted secret key and the keystore file that it came from.
 #[derive(Clone, Debug)]
 pub struct LoadedKeystore {
     /// The keystore file.
     pub path: PathBuf,
     /// The decrypted secret key.
     pub secret: SecretKey,
-    /// The public key of that secret.
+    /// The secret key's public key.
     pub(crate) public_key: PublicKeyBytes,
 }
 
@@ -42,7 +42,7 @@ pub struct KeystoreDirectory {
     /// The passphrase for the keystores that have no working password of their own.
     passphrase: Option<Passphrase>,
     derived: DerivedKeys,
-    /// How many decryption keys the key cache has given.
+    /// The number of decryption keys that were loaded from the key cache.
     cached: OnceLock<usize>,
     urgent: UrgentValidators,
 }
@@ -74,9 +74,9 @@ impl KeystoreDirectory {
         }
     }
 
-    /// Takes the keystores' decryption keys from a key cache, and returns their number. This costs about one key derivation. A cache that
-    /// is missing, damaged or outdated gives none. Call this before [`retain`](Self::retain), because the cache opens only with all its
-    /// keystores.
+    /// Loads the keystores' decryption keys from a key cache, and returns their number. This costs about one key derivation. A missing,
+    /// damaged or outdated cache yields no keys. Call this before [`retain`](Self::retain), because the cache can only be decrypted with
+    /// all of its keystores.
     pub fn load_key_cache(&self, path: &Path) -> usize {
         *self.cached.get_or_init(|| self.key_cache().load(path).unwrap_or(0))
     }
@@ -93,7 +93,8 @@ impl KeystoreDirectory {
         KeyCache { keystores: &self.keystores, passphrase: self.passphrase.as_ref(), derived: &self.derived }
     }
 
-    /// The list of the validators that [`decrypt_into`](Self::decrypt_into) takes first. It may be changed during the decryption.
+    /// Returns the shared list of validators that [`decrypt_into`](Self::decrypt_into) decrypts first. The list may be changed during
+    /// decryption.
     pub fn urgent_validators(&self) -> UrgentValidators {
         self.urgent.clone()
     }
@@ -115,7 +116,7 @@ impl KeystoreDirectory {
         self.keystores.iter().map(|found| (found.path.as_path(), found.keystore.public_key()))
     }
 
-    /// Each keystore's file, and its password file if it has one to itself.
+    /// Returns each keystore's path, and the path of its individual password file if it has one.
     pub fn files(&self) -> impl Iterator<Item = (&Path, Option<&Path>)> {
         self.keystores.iter().map(|found| match &found.password {
             Some(OwnPassword::File(password)) => (found.path.as_path(), Some(password.as_path())),

@@ -48,7 +48,7 @@ pub(super) struct Cipher {
     pub(super) message: Hex,
 }
 
-/// The cipher's only parameter.
+/// The cipher's only parameter, the initialization vector.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct CipherParams {
     pub(super) iv: Hex,

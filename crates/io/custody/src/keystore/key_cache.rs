@@ -1,13 +1,13 @@
-//! The key cache: a file with which one key derivation opens keystores that each have a salt of their own.
+//! The key cache: a file that lets one key derivation open many keystores that each have their own salt.
 //!
-//! The file holds the keystores' decryption keys, and no key share. Its own key is derived from the salts and passwords of all keystores
-//! that it lists, at each of their costs. So testing a guessed password against the file is never cheaper than against a keystore. The
-//! salts are not in the file, so it is worthless as soon as one of those keystores is deleted or encrypted anew.
+//! The file holds the keystores' decryption keys, but no key shares. Its own key is derived from the salts and passwords of all keystores
+//! that it lists, once at each of their costs. So testing a guessed password against the file is never cheaper than against a keystore. The
+//! salts are not in the file, so it is useless as soon as one of those keystores is deleted or re-encrypted.
 //!
 //! ```text
 //! "phalanx key cache 1\n"
 //! nonce                    12 bytes
-//! for each keystore        32 bytes that name it, and one byte: 0 if its own password opens it, 1 if the passphrase does
+//! for each keystore        a 32-byte identifier, and one byte: 0 if its own password opens it, 1 if the passphrase does
 //! for each keystore        its decryption key of 32 bytes, under AES-256-GCM, with all of the above as associated data
 //! tag                      16 bytes
 //! ```
@@ -37,14 +37,14 @@ const NAME_BYTES: usize = 32;
 const LISTING_BYTES: usize = NAME_BYTES + 1;
 const TAG_BYTES: usize = 16;
 
-/// The keystores of a directory, with what opens them.
+/// The inputs for loading or saving a key cache: a directory's keystores, their passphrase and the keys derived so far.
 pub(super) struct KeyCache<'a> {
     pub(super) keystores: &'a [FoundKeystore],
     pub(super) passphrase: Option<&'a Passphrase>,
     pub(super) derived: &'a DerivedKeys,
 }
 
-/// A keystore that the file lists, with its password.
+/// A keystore that the key cache lists, with its password.
 struct Entry<'a> {
     found: &'a FoundKeystore,
     uses_passphrase: bool,
@@ -87,9 +87,10 @@ impl<'a> KeyCache<'a> {
         Some(count)
     }
 
-    /// Writes the known decryption keys into the file, which has given `loaded` of them. Deletes a file that would save no derivation.
+    /// Writes the known decryption keys to the file, unless there are just as many as were `loaded` from it. Deletes the file if it would
+    /// save no derivation.
     ///
-    /// The file is neither synced nor replaced atomically, because a damaged one only makes one start slow.
+    /// The file is neither synced nor replaced atomically, because a damaged cache only slows down one startup.
     pub(super) fn save(&self, path: &Path, loaded: usize) -> Result<(), Error> {
         let mut entries = Vec::new();
         // A growing vector would leave copies of the keys in freed memory.
@@ -126,7 +127,7 @@ impl<'a> KeyCache<'a> {
         None
     }
 
-    /// Returns `None` if that password is missing or cannot be read.
+    /// Pairs a keystore with the passphrase or with its own password. Returns `None` if that password is missing or cannot be read.
     fn entry(&self, found: &'a FoundKeystore, uses_passphrase: bool) -> Option<Entry<'a>> {
         let password =
             if uses_passphrase { self.passphrase?.clone() } else { found.password.as_ref()?.read().ok()? };
@@ -145,7 +146,7 @@ pub fn remove_key_cache(path: &Path) -> Result<(), Error> {
     }
 }
 
-/// Returns the content of the file.
+/// Encrypts the decryption keys, and returns the content of the key cache file.
 fn seal(entries: &[Entry<'_>], keys: &[u8]) -> Result<Vec<u8>, KeystoreFault> {
     let nonce = crypto::random::<NONCE_BYTES>()?;
     let mut file = [MAGIC, &nonce].concat();
@@ -158,13 +159,14 @@ fn seal(entries: &[Entry<'_>], keys: &[u8]) -> Result<Vec<u8>, KeystoreFault> {
     Ok(file)
 }
 
-/// Names a keystore by its content, so that its file may be moved.
+/// Returns an identifier derived from the keystore's content, so that its file can be moved.
 fn name_of(found: &FoundKeystore) -> [u8; NAME_BYTES] {
     let crypto = &found.keystore.json.crypto;
     Sha256::new().chain_update(crypto.kdf.hash()).chain_update(&crypto.checksum.message.0).finalize().into()
 }
 
-/// Derives the file's cipher. The costs come from the keystores, so no change of the file can lower or raise them.
+/// Derives the cipher for the key cache file. The derivation costs come from the keystores, so tampering with the file cannot lower or
+/// raise them.
 fn cipher_of(entries: &[Entry<'_>]) -> Result<Aes256Gcm, KeystoreFault> {
     let mut all_passwords = Sha256::new().chain_update(MAGIC);
     for entry in entries {

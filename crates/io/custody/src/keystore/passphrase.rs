@@ -23,7 +23,7 @@ pub struct Passphrase {
 }
 
 impl Passphrase {
-    /// A passphrase that comes from no file.
+    /// Creates a passphrase that was not read from a file.
     pub fn new(text: String) -> Passphrase {
         Passphrase { text: Arc::new(Zeroizing::new(text)), file: None }
     }
@@ -43,10 +43,10 @@ impl Passphrase {
         Ok(Passphrase { file: Some(path.to_owned()), ..Passphrase::new(text.into_owned()) })
     }
 
-    /// A fresh password: 32 hex characters, 128 bits.
+    /// Generates a random 128-bit password of 32 hex characters.
     ///
     /// # Errors
-    /// The system gives no random bytes.
+    /// Fails if the system's random number generator fails.
     pub fn random() -> Result<Passphrase, KeystoreFault> {
         Ok(Passphrase::new(const_hex::encode(Zeroizing::new(random::<16>()?).as_slice())))
     }

@@ -1,4 +1,4 @@
-//! Decides which keystore a starting node decrypts next: those of urgent validators, and then the others in their order.
+//! Decides which keystore a starting node decrypts next: first those of urgent validators, and then the rest in order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use parking_lot::Mutex;
 pub struct UrgentValidators(Arc<Mutex<VecDeque<GroupKey>>>);
 
 impl UrgentValidators {
-    /// The longest list. The node renews it as keystores open.
+    /// The maximum length of the list. The node refreshes the list as keystores are decrypted.
     pub const MOST: usize = 64;
 
-    /// Replaces the list with the first [`MOST`](Self::MOST) of these validators, of which the most urgent comes first.
+    /// Replaces the list with the first [`MOST`](Self::MOST) of these validators, which must be sorted most urgent first.
     pub fn replace(&self, validators: Vec<GroupKey>) {
         *self.0.lock() = validators.into_iter().take(Self::MOST).collect();
     }
 }
 
-/// The keystores that no thread has taken yet, by their positions.
+/// The work queue of keystores that no thread has started to decrypt, identified by their positions.
 pub(super) struct Queue {
     urgent: UrgentValidators,
     positions: BTreeMap<GroupKey, usize>,
@@ -28,7 +28,7 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// `validators` has each keystore's validator, if the keystore declares one.
+    /// Creates a queue of all keystores. `validators` yields each keystore's validator, or `None` if the keystore declares no key.
     pub(super) fn new(validators: impl Iterator<Item = Option<GroupKey>>, urgent: UrgentValidators) -> Queue {
         let mut positions = BTreeMap::new();
         let mut waiting = BTreeSet::new();
@@ -41,7 +41,7 @@ impl Queue {
         Queue { urgent, positions, waiting: Mutex::new(waiting) }
     }
 
-    /// Takes the position of the next keystore.
+    /// Removes the next keystore to decrypt from the queue, and returns its position.
     pub(super) fn take(&self) -> Option<usize> {
         let mut waiting = self.waiting.lock();
         let mut urgent = self.urgent.0.lock();

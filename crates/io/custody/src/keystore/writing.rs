@@ -1,4 +1,5 @@
-//! Writes keystores. Either one passphrase protects them all, or one random password, which lies in a file beside each keystore.
+//! Writes keystores. They all share either the operator's passphrase, or one random password that is stored in a file next to each
+//! keystore.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +18,8 @@ const SYNCS_AT_ONCE: usize = 32;
 /// How a set of keystores is encrypted.
 ///
 /// All keystores have the same password and salt, so one key derivation writes or opens them all. Each has its own IV. Separate salts would
-/// add no security, because an attacker needs only one keystore to test a guess. Nor would separate passwords that lie side by side.
+/// add no security, because an attacker needs only one keystore to test a guess. Neither would separate passwords that are stored side by
+/// side.
 pub struct Encryption {
     derived: DerivedKey,
     /// The random password, unless the operator's passphrase protects the keystores.
@@ -25,10 +27,10 @@ pub struct Encryption {
 }
 
 impl Encryption {
-    /// Derives the key from the passphrase, or else from a new random password.
+    /// Derives the encryption key from the passphrase, or else from a new random password.
     ///
     /// # Errors
-    /// The passphrase is empty, or the system gives no random bytes.
+    /// Fails if the passphrase is empty, or the system's random number generator fails.
     pub fn new(protection: Protection, passphrase: Option<&Passphrase>) -> Result<Encryption, KeystoreFault> {
         if let Some(shared_passphrase) = passphrase {
             return Encryption::under_passphrase(shared_passphrase, protection);
@@ -56,7 +58,7 @@ impl Encryption {
     /// operator's passphrase encrypts the keystore, no password is generated.
     ///
     /// # Errors
-    /// The system gives no random bytes.
+    /// Fails if the system's random number generator fails.
     pub fn encrypt(&self, secret: &SecretKey) -> Result<(Keystore, Option<Passphrase>), KeystoreFault> {
         Ok((Keystore::encrypt_with(secret, &self.derived)?, self.generated_password.clone()))
     }
@@ -66,8 +68,8 @@ impl Encryption {
 /// to the disk. Nothing is ever overwritten.
 ///
 /// # Errors
-/// A file already exists or cannot be written, or the system gives no random bytes. The files that were written before the error remain,
-/// and the caller must remove them.
+/// Fails if a file already exists or cannot be written, or the system's random number generator fails. The files that were written before
+/// the error remain, and the caller must remove them.
 pub fn write_directory(directory: &Path, secrets: &[SecretKey], protection: Protection) -> Result<(), Error> {
     write_directory_unless_stopped(directory, secrets, protection, None, &AtomicBool::new(false)).map(|_| ())
 }

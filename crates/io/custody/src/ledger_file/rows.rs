@@ -1,4 +1,4 @@
-//! Reads the rows of the file.
+//! Reads the rows of the ledger file, and verifies them against its digest.
 
 use std::collections::BTreeMap;
 

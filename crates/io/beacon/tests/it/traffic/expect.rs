@@ -1,4 +1,4 @@
-//! What validator clients need of an answer to accept it.
+//! The requirements that a response must meet for validator clients to accept it.
 
 use bytes::Bytes;
 use eth::{
@@ -13,7 +13,7 @@ use super::Request;
 use crate::samples::COMBINED;
 use crate::script::{DEPENDENT, HEAD, Script};
 
-/// An answer, read whole.
+/// A response whose body has been read in full.
 pub(super) struct ReadResponse {
     status: u16,
     headers: HeaderMap,
@@ -45,7 +45,7 @@ impl ReadResponse {
     }
 }
 
-/// Checks an answer; panics when the client would not accept it.
+/// Checks a response, and panics if the client would not accept it.
 pub(super) fn check_response(request: &Request, response: &ReadResponse, script: &Script) {
     let body = String::from_utf8_lossy(&response.body);
     assert_eq!(response.status, 200, "{body}");
@@ -79,12 +79,12 @@ pub(super) fn check_response(request: &Request, response: &ReadResponse, script:
         "aggregate" => aggregate(request, response),
         "contribution" => contribution(request, response),
         "block" => block(request, response),
-        // Submissions are answered with the status alone.
+        // The response to a submission has only a status.
         _ => assert_eq!(body, ""),
     }
 }
 
-/// Reads an event stream up to its first event; the stream stays open as long as the answer is kept.
+/// Reads an event stream up to its first event. The stream stays open as long as the returned value is kept.
 pub(super) async fn event_stream(response: reqwest::Response) -> impl Sized {
     assert_eq!(response.status(), 200);
     assert_eq!(response.headers()["content-type"], "text/event-stream");
@@ -113,7 +113,7 @@ fn syncing(data: &Value) {
     }
 }
 
-/// One entry for each key, with the very key that was asked for.
+/// Checks that the response has one entry per key, with exactly the key that was requested.
 fn validators(request: &Request, response: &ReadResponse, script: &Script) {
     let requested = &request.json()["ids"];
     let found: Vec<Value> =
@@ -215,7 +215,7 @@ fn block(request: &Request, response: &ReadResponse) {
     assert_eq!(Some(block.slot().to_string().as_str()), request.path.rsplit('/').next());
 }
 
-/// The keys the client asks by.
+/// Returns the public keys that the request looks up.
 pub(super) fn keys(request: &Request) -> Vec<PublicKeyBytes> {
     let ids = match request.kind {
         "validators" => request.json()["ids"].as_array().expect("a list").clone(),

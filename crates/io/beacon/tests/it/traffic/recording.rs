@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// A recorded request, its body as far as it was kept, and what was answered.
+/// A recorded request, with its possibly truncated body and the response that it got.
 #[derive(Debug, Deserialize)]
 pub(super) struct Recorded {
     pub(super) method: String,
     pub(super) path: String,
-    /// With its question mark, or empty.
+    /// The query string including its leading `?`, or an empty string.
     #[serde(default)]
     pub(super) query: String,
     #[serde(rename = "reqHeaders")]
