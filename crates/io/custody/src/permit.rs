@@ -6,7 +6,7 @@ use slashing::{Item, Ledger, MemoryStore, Permit, Rejection, Request, Store};
 
 use crate::SqliteStore;
 
-/// The right to sign certain blocks or attestations once. The value cannot be cloned.
+/// Authorizes signing a list of blocks or attestations once. It cannot be cloned.
 ///
 /// A signing permit has two sources. For key shares, the source is [`LedgerStore::permit_to_sign`] on a ledger file. For whole keys, the
 /// source is [`Keyring::permit_whole_keys`](crate::Keyring::permit_whole_keys).
@@ -43,7 +43,7 @@ impl SigningPermit {
     }
 }
 
-/// A store on which a node's ledger can run.
+/// A storage backend for a node's ledger. Each backend decides whether its records are durable enough to allow signing.
 pub trait LedgerStore: Store + Sized {
     /// Returns a signing permit for those items that are already recorded on disk. Records nothing new.
     ///
@@ -67,8 +67,8 @@ impl LedgerStore for SqliteStore {
 impl LedgerStore for MemoryStore {
     fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Rejection> {
         let verdicts = ledger.permit_again(request)?;
-        // This store is not durable, so the returned permit must not let any key sign. The permit still tells the caller what the ledger
-        // has refused.
+        // This store is not durable, so the returned permit must not let any key sign. The permit still shows the caller what the ledger
+        // refused.
         let may_sign = |_: &GroupKey| false;
         Ok(SigningPermit::new(&verdicts, may_sign))
     }

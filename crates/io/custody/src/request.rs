@@ -1,5 +1,5 @@
-//! The requests and answers of [`Custody`](crate::Custody), which holds a node's key shares and its ledger. They are plain data, so they
-//! can be sent to another process.
+//! The request and response types of [`Custody`](crate::Custody), which holds a node's key shares and its ledger. They are plain data, so
+//! they can be sent to another process.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ pub enum Request {
     Compact,
 }
 
-/// The answer to a [`Request`].
+/// The response to a [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the methods of `CustodyHandle` document the variants")]
 pub enum Response {
@@ -64,10 +64,10 @@ pub struct Signatures {
     pub each: Vec<Result<Point, Denial>>,
 }
 
-/// Why a validator's share has not signed.
+/// The reason why a validator's key share did not sign a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Denial {
-    /// The custody lacks the share.
+    /// The custody does not hold this validator's key share.
     NoShare,
     /// The ledger has not recorded the message, or the message needs the operator's consent.
     NotPermitted,
@@ -111,7 +111,7 @@ impl ReducedMessage {
         }
     }
 
-    /// The 32 bytes that the signature is over.
+    /// Returns the signing root: the 32 bytes that are signed.
     pub fn signing_root(&self, spec: &Spec) -> Root {
         let (purpose, epoch, root) = match *self {
             ReducedMessage::Attestation(data) => (DomainType::BeaconAttester, data.target.epoch, data.root()),

@@ -17,11 +17,11 @@ pub struct ShareDirectory<'a> {
     pub path: &'a Path,
     /// The passphrase for the keystores that have no password of their own.
     pub passphrase: Option<&'a Passphrase>,
-    /// Where the node keeps its key cache, which is only read.
+    /// The location of the node's key cache, which is read but never written here.
     pub key_cache: Option<&'a Path>,
 }
 
-/// A secret share with its validator and number.
+/// A decrypted key share, with its validator and its share index.
 #[derive(Debug)]
 pub struct SecretShare {
     /// The validator.
@@ -64,11 +64,11 @@ impl ShareDirectory<'_> {
         Ok(shares)
     }
 
-    /// Returns one node's shares of all validators, in the lock's order. `share_number` is that node's share number. Shares are matched by
-    /// public key, and not by file name.
+    /// Returns one node's shares of all validators, in the lock's order. `share_number` is that node's share index. Shares are matched by
+    /// public key, not by file name.
     ///
     /// # Errors
-    /// As [`ShareDirectory::secret_shares`], or a share is missing.
+    /// Fails like [`ShareDirectory::secret_shares`], and also if a share is missing.
     pub fn shares_of_node(self, lock: &Lock, share_number: ShareIndex) -> Result<NodeShares, Error> {
         let with_number = self.secret_shares(lock)?.into_iter().filter(|share| share.index == share_number);
         let mut held: BTreeMap<_, _> = with_number.map(|share| (share.validator, share.secret)).collect();

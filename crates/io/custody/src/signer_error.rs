@@ -1,4 +1,4 @@
-//! The errors of signers. Each error message tells the operator what to do.
+//! Errors from local and remote signers. Each error message includes advice for the operator.
 
 use cluster::GroupKey;
 use error_help::{Explain, Explanation};
@@ -7,7 +7,7 @@ use error_help::{Explain, Explanation};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum SignerError {
-    /// There is no key share of the validator.
+    /// No key share is available for the validator.
     NoShare {
         /// The validator.
         key: GroupKey,
@@ -24,14 +24,14 @@ pub enum SignerError {
         /// What went wrong.
         why: String,
     },
-    /// One side has rejected the other's TLS certificate.
+    /// The node or the remote signer rejected the other's TLS certificate.
     Certificate {
         /// The signer's URL.
         signer: String,
         /// Whose certificate was refused, why, and what the operator can do.
         why: String,
     },
-    /// The remote signer did not answer by the duty's deadline.
+    /// The remote signer did not respond by the duty's deadline.
     TimedOut {
         /// The signer's URL.
         signer: String,
@@ -43,14 +43,14 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
-    /// The remote signer has the whole key of a validator.
+    /// The remote signer holds a validator's whole key instead of a key share.
     WholeKey {
         /// The signer's URL.
         signer: String,
         /// The validator.
         key: GroupKey,
     },
-    /// The remote signer's own slashing protection refuses (412).
+    /// The remote signer's own slashing protection rejected the message (412).
     SlashingProtection {
         /// The signer's URL.
         signer: String,
@@ -59,7 +59,7 @@ pub enum SignerError {
         /// The signer's error message.
         message: String,
     },
-    /// The remote signer answers with another error.
+    /// The remote signer returned an HTTP error that no other variant covers.
     Failed {
         /// The signer's URL.
         signer: String,
@@ -67,10 +67,10 @@ pub enum SignerError {
         status: u16,
         /// The signer's error message.
         message: String,
-        /// The pause before the next request that the signer asks for.
+        /// The delay that the signer requested before the next attempt.
         retry_after: Option<std::time::Duration>,
     },
-    /// The remote signer refuses the kinds of messages that are new in the Gloas fork.
+    /// The remote signer does not support the message types that the Gloas fork introduces.
     LacksGloas {
         /// The signer's URL.
         signer: String,
@@ -79,11 +79,11 @@ pub enum SignerError {
         /// The signer's error message.
         message: String,
     },
-    /// The remote signer's answer is not a signature.
+    /// The remote signer's response is not a signature.
     NoSignature {
         /// The signer's URL.
         signer: String,
-        /// What is wrong with the answer.
+        /// What is wrong with the response.
         why: String,
     },
     /// The remote signer's signature does not verify under this node's key share.
@@ -93,7 +93,7 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
-    /// This release of Phalanx cannot ask a remote signer to sign this kind of message. The operator has to update Phalanx, not the signer.
+    /// This Phalanx release has no remote signing request for this message type. The operator has to update Phalanx, not the signer.
     NoRequest {
         /// The signer's URL.
         signer: String,
@@ -102,7 +102,7 @@ pub enum SignerError {
     NoKeyList {
         /// The signer's URL.
         signer: String,
-        /// What is wrong with the answer.
+        /// What is wrong with the response.
         why: String,
     },
 }
@@ -191,7 +191,7 @@ fn status_help(status: u16, message: &str) -> &'static str {
 }
 
 impl SignerError {
-    /// Whether the signer refused because signing would be unsafe. After a refusal, no other signer is asked.
+    /// Returns true if the signer refused because signing would be unsafe. After such a rejection, no other signer is tried.
     pub fn is_rejection(&self) -> bool {
         matches!(
             self,
@@ -201,7 +201,7 @@ impl SignerError {
         )
     }
 
-    /// The reason as one word, for metrics and logs.
+    /// Returns a short code for the error, for metrics and logs.
     pub fn code(&self) -> &'static str {
         match self {
             SignerError::NoShare { .. } => "no_share",

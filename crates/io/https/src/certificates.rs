@@ -1,8 +1,8 @@
-//! Whose certificates are accepted: from servers that the node connects to, and from clients of its own server.
+//! TLS certificate verification, both for servers that the node connects to and for clients of its own server.
 //!
-//! WebPKI decides, with one exception: `openssl req -x509` marks its certificates as authorities, and WebPKI refuses an
-//! authority's certificate for a server. It is accepted if the operator trusts exactly this certificate. This does not
-//! affect any other certificate.
+//! Verification follows WebPKI, with one exception: `openssl req -x509` marks its certificates as CAs, and WebPKI rejects a CA certificate
+//! that a server presents as its own. Such a certificate is accepted if the operator trusts exactly that certificate. No other certificate
+//! is affected.
 
 use std::error::Error;
 use std::io;
@@ -21,7 +21,7 @@ use rustls::{
 
 use crate::system_roots::{reloaded_certificates, system_certificates};
 
-/// What an operator can do about a refused certificate.
+/// Help text for the operator when a server's certificate is rejected.
 pub const CERTIFICATE_HELP: &str = "renew the certificate, or add it or its CA to this machine's trusted certificates (see docs/operate/beacon-nodes.md)";
 
 /// The TLS configuration for connections to servers. It trusts the system's root certificates.
@@ -42,15 +42,15 @@ pub fn client_tls_trusting(trusted: Vec<CertificateDer<'static>>) -> Result<Clie
     Ok(config.with_no_client_auth())
 }
 
-/// Accepts servers whose certificate is one of these, or signed by one of them; none if none of them is usable. The caller
-/// says which certificate the node itself shows.
+/// Starts a TLS client configuration that accepts a server certificate if it is in `trusted` or signed by one in `trusted`. Returns `None`
+/// if no certificate in `trusted` is usable. The caller adds the client certificate, if any.
 pub fn config_trusting(
     trusted: Vec<CertificateDer<'static>>,
 ) -> Option<ConfigBuilder<ClientConfig, WantsClientCert>> {
     config_with(trusted, None)
 }
 
-/// Like [`config_trusting`], with the system's root certificates. It reloads them when it does not accept a server's certificate.
+/// Like [`config_trusting`], but trusts the system's root certificates. They are reloaded whenever a server's certificate is rejected.
 pub fn config_trusting_system() -> Option<ConfigBuilder<ClientConfig, WantsClientCert>> {
     config_with(system_certificates(), Some(reloaded_certificates))
 }
@@ -63,7 +63,7 @@ fn config_with(
     Some(builder().dangerous().with_custom_certificate_verifier(verifier))
 }
 
-/// Accepts no server.
+/// Returns a TLS configuration that rejects every server certificate.
 pub(crate) fn trusting_none() -> ClientConfig {
     builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth()
 }
@@ -74,7 +74,7 @@ fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
         .expect("ring speaks the default versions")
 }
 
-/// The TLS error among the causes of an error.
+/// Finds the TLS error in an error's chain of causes, if there is one.
 pub fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     let mut cause = Some(error);
     while let Some(error) = cause {
@@ -89,7 +89,7 @@ pub fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Err
     None
 }
 
-/// Why a server's certificate was refused, if this caused the error.
+/// If `error` was caused by a rejected server certificate, returns the reason for the rejection.
 pub fn certificate_rejection(error: &(dyn Error + 'static)) -> Option<String> {
     match tls_error(error) {
         Some(rustls::Error::InvalidCertificate(why)) => Some(describe(why)),
@@ -112,7 +112,7 @@ fn describe(why: &CertificateError) -> String {
     }
 }
 
-/// Whether the only problem is that the certificate is marked as an authority. WebPKI checks the dates before.
+/// Returns true if the certificate was rejected only for being marked as a CA. WebPKI checks the validity period before this flag.
 pub fn is_marked_as_authority(why: &CertificateError) -> bool {
     let CertificateError::Other(OtherError(why)) = why else { return false };
     matches!(why.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity))
@@ -127,7 +127,7 @@ fn is_trusted_itself(
         && trusted.iter().any(|one| one.as_ref() == certificate.as_ref())
 }
 
-/// Returns the certificates that are on disk now.
+/// A function that reloads the trusted certificates from disk.
 type Reload = fn() -> Vec<CertificateDer<'static>>;
 
 /// A set of trusted certificates.
@@ -138,7 +138,7 @@ struct Roots {
 }
 
 impl Roots {
-    /// `None` if none of the certificates is usable.
+    /// Builds a verifier for the `trusted` certificates. Returns `None` if none of them is usable.
     fn new(trusted: Vec<CertificateDer<'static>>) -> Option<Roots> {
         let mut roots = RootCertStore::empty();
         // A system's store may contain some certificates that cannot be parsed.
@@ -217,10 +217,10 @@ struct Clients {
     inner: Arc<dyn ClientCertVerifier>,
 }
 
-/// Accepts clients whose certificate is one of these, or signed by one of them.
+/// Returns a verifier that accepts a client certificate if it is in `trusted` or signed by one in `trusted`.
 ///
 /// # Errors
-/// When one of them cannot be used.
+/// Fails if a certificate in `trusted` is unusable.
 pub fn client_verifier(trusted: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let mut roots = RootCertStore::empty();
     for certificate in &trusted {

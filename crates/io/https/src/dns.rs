@@ -15,16 +15,16 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use url::Url;
 
-/// The most names that a resolver remembers. This also limits its threads, because each name has at most one running lookup.
+/// The maximum number of host names that a resolver caches. This also limits its threads, because each name has at most one running lookup.
 const MAX_NAMES: usize = 128;
 
-/// The longest wait for a name's first lookup. Each dead name server in `resolv.conf` costs 5 s.
+/// Timeout for a name's first lookup. Each dead name server in `resolv.conf` adds 5 s.
 const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Resolves the names of all HTTP servers. The wait is well below their connect timeouts.
+/// The resolver that all HTTP clients share. Its wait for a lookup is well below their connect timeouts.
 static HTTP: LazyLock<Resolver> = LazyLock::new(|| Resolver::new(Duration::from_millis(500)));
 
-/// The addresses, with port 0, or the system's error message.
+/// The result of a lookup: the addresses, with port 0, or the system's error message.
 type Outcome = Result<Vec<SocketAddr>, String>;
 
 /// The system's resolver, with the last good addresses of each name as a fallback.
@@ -37,7 +37,7 @@ pub struct Resolver {
 
 struct Host {
     last_good: Option<Vec<SocketAddr>>,
-    /// How the latest finished lookup went.
+    /// Whether the last completed lookup was slow or failed.
     health: Option<Health>,
     running: Option<Lookup>,
     used_at: Instant,
@@ -56,7 +56,7 @@ struct Lookup {
 }
 
 impl Resolver {
-    /// A resolver that waits this long for a lookup before it falls back to the last good addresses.
+    /// Creates a resolver that waits up to `wait` for a lookup, and then falls back to the last good addresses.
     pub fn new(wait: Duration) -> Resolver {
         let look_up = |name: &str| match (name, 0).to_socket_addrs() {
             Ok(addresses) => Ok(addresses.collect()),
@@ -157,7 +157,7 @@ impl Lookup {
     }
 }
 
-/// The name's entry. A new name replaces the least recently used one if the table is full.
+/// Returns the cache entry for `name`, creating it if needed. If the cache is full, the least recently used name is evicted.
 fn entry<'a>(hosts: &'a mut BTreeMap<String, Host>, name: &str) -> io::Result<&'a mut Host> {
     if hosts.len() >= MAX_NAMES && !hosts.contains_key(name) {
         let idle = hosts.iter().filter(|(_, host)| host.running.is_none());
@@ -183,13 +183,13 @@ impl Resolve for Resolver {
     }
 }
 
-/// The resolver of all HTTP clients.
+/// Returns the resolver that all HTTP clients share.
 pub(crate) fn for_http() -> Resolver {
     HTTP.clone()
 }
 
 /// Waits for the first lookup of the URL's host. Call this before a request's timeout starts: a first lookup has no fallback, and its
-/// time says nothing about the server.
+/// duration says nothing about the server.
 pub async fn await_first_lookup(url: &Url) {
     if let Some(name) = url.domain() {
         HTTP.await_first_lookup(name).await;

@@ -8,28 +8,28 @@ use url::Url;
 
 use crate::web;
 
-/// Longest response that is read.
+/// Maximum size of a JSON-RPC response.
 const MAX_BYTES: usize = 64 * 1024;
 
-/// Longest receipt that is read. A receipt has all logs of its transaction.
+/// Maximum size of a transaction receipt, which contains all of the transaction's logs.
 const MAX_RECEIPT_BYTES: usize = 1024 * 1024;
 
-/// Letters of a version that are shown.
+/// Maximum number of characters kept from a client's version string.
 const LONGEST_VERSION: usize = 100;
 
 const NO_JSON_RPC: &str = "the response is not valid JSON-RPC";
 
-/// The JSON-RPC server of an execution node.
+/// The URL of an execution node's JSON-RPC server.
 ///
-/// It has no `Debug`, because providers put access keys into the address.
+/// It does not implement `Debug`, because providers put access keys in the URL.
 #[derive(Clone)]
 pub struct Rpc(pub Url);
 
-/// An execution node cannot be used.
+/// The error for a failed call to an execution node.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub struct Error {
-    /// The address, without secrets.
+    /// The node's URL, with secrets redacted.
     url: String,
     why: String,
 }
@@ -47,12 +47,12 @@ struct Response<T> {
     error: Option<RpcError>,
 }
 
-/// The error with which the server responds to a call.
+/// A JSON-RPC error object returned by the server.
 #[derive(Deserialize)]
 pub struct RpcError {
     /// The JSON-RPC error code.
     pub code: i64,
-    /// The server's text.
+    /// The server's error message.
     pub message: String,
 }
 
@@ -60,9 +60,9 @@ pub struct RpcError {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Receipt {
-    /// `0x1` if the transaction has succeeded, and `0x0` if it has failed.
+    /// `0x1` if the transaction succeeded, and `0x0` if it failed.
     pub status: String,
-    /// The hash of the block in which the execution node has found the transaction.
+    /// The hash of the block that includes the transaction.
     pub block_hash: Option<String>,
 }
 
@@ -112,7 +112,8 @@ impl Rpc {
         Ok(version.chars().filter(|letter| !letter.is_control()).take(LONGEST_VERSION).collect())
     }
 
-    /// An error that names this node. The cause may come from the server, so it is shortened and loses its control characters.
+    /// Creates an error with this execution node's redacted URL. `why` may come from the server, so it is truncated and stripped of control
+    /// characters.
     pub fn failed(&self, why: String) -> Error {
         let why = why.chars().filter(|letter| !letter.is_control()).take(200).collect();
         // Providers put access keys into the path.

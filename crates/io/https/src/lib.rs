@@ -1,10 +1,9 @@
-//! What all HTTP connections of the node share: whose certificates are accepted, how a client is configured, and why a request
-//! failed.
+//! Code shared by all of the node's HTTP connections: certificate verification, client configuration and error descriptions.
 //!
-//! [`web`] makes single requests with limits, and [`execution`] makes JSON-RPC calls with them. [`retries`] repeats requests, and
-//! [`dns`] resolves host names.
+//! [`web`] sends one-off requests with size and time limits, and [`execution`] builds JSON-RPC calls on them. [`retries`] retries requests,
+//! and [`dns`] resolves host names.
 //!
-//! **Never here:** an address or the meaning of a response. The crates that talk to beacon nodes, signers and relays have those.
+//! **Never here:** server URLs or the meaning of a response. Those belong to the crates that talk to beacon nodes, signers and relays.
 
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "this crate does I/O")]
@@ -31,8 +30,8 @@ pub use certificates::{
 pub use retry_after::retry_after;
 pub use system_roots::{certificate_bundles, keep_system_certificates, system_certificates};
 
-/// A client that contacts only the given server: it follows no redirects and uses no proxy. Without `tls` it accepts no
-/// server with https://.
+/// Returns a builder for a client that contacts only the requested server: it follows no redirects and uses no proxy. If `tls` is `None`,
+/// every `https://` server is rejected.
 pub fn client(tls: Option<ClientConfig>) -> ClientBuilder {
     Client::builder()
         .tls_backend_preconfigured(tls.unwrap_or_else(certificates::trusting_none))
@@ -42,12 +41,12 @@ pub fn client(tls: Option<ClientConfig>) -> ClientBuilder {
         .user_agent(concat!("phalanx/", env!("CARGO_PKG_VERSION")))
 }
 
-/// Like [`client`], but it goes through the environment's [`proxy`] if the operator has asked for that. Never for signers or keys.
+/// Like [`client`], but uses the environment's [`proxy`] if the operator has enabled that. Never use it for signers or keys.
 pub fn outward_client(tls: Option<ClientConfig>) -> ClientBuilder {
     proxy::enabled().fold(client(tls), ClientBuilder::proxy)
 }
 
-/// The innermost cause of a failed request. It never contains the address, which may have credentials.
+/// Returns the innermost cause of a failed request. The text never contains the URL, which may include credentials.
 pub fn innermost(error: &reqwest::Error) -> String {
     let mut cause: &dyn Error = error;
     while let Some(source) = cause.source() {
@@ -56,10 +55,10 @@ pub fn innermost(error: &reqwest::Error) -> String {
     if std::ptr::addr_eq(cause, error) { "the request failed".to_owned() } else { cause.to_string() }
 }
 
-/// Why the body of an answer was not read.
+/// An error while reading a response body.
 #[derive(Debug)]
 pub enum BodyError {
-    /// It is longer than allowed.
+    /// The body exceeds the size limit.
     TooLarge,
     /// The connection broke, or the body cannot be decoded.
     Broken(reqwest::Error),
@@ -80,7 +79,7 @@ pub async fn read_body(mut response: Response, max_bytes: usize) -> Result<Vec<u
         }
         body.extend_from_slice(&chunk);
     }
-    // A block keeps this buffer for a slot. If the answer stated no length, the buffer may have grown to twice the body's size.
+    // A block keeps this buffer for a slot. If the response stated no length, the buffer may have grown to twice the body's size.
     body.shrink_to_fit();
     Ok(body)
 }
@@ -92,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    /// Asks a server that gives this answer, whatever is asked.
+    /// Sends a request to a server that returns `response` for any request.
     async fn send_request(response: &'static str) -> Result<Response, reqwest::Error> {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let url = format!("http://user:secret@{}/key", listener.local_addr().expect("it listens"));

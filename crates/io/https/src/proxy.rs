@@ -1,5 +1,5 @@
-//! The proxy that the environment names. It is used only if the operator asks for it: a variable that was meant for a package
-//! manager must not come between a node and its beacon node.
+//! Support for HTTP proxies set in environment variables. They are opt-in, because a variable that was meant for a package manager must not
+//! put a proxy between a node and its beacon node.
 
 use std::net::IpAddr;
 use std::sync::OnceLock;
@@ -7,22 +7,22 @@ use std::sync::OnceLock;
 use reqwest::{NoProxy, Proxy};
 use url::Url;
 
-/// The variables for `http://` and for `https://` addresses, each in the order in which they count.
+/// The proxy environment variables for `http://` and for `https://` URLs, each list in order of precedence.
 const VARIABLES: [[&str; 4]; 2] = [
     ["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"],
     ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"],
 ];
 
-/// A proxy would take these for its own machine.
+/// Loopback hosts, which always bypass the proxy because it would resolve them to its own machine.
 const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
 
 static ENABLED: OnceLock<Vec<Proxy>> = OnceLock::new();
 
-/// Lets each [`outward_client`](crate::outward_client) that is made from now on use the environment's proxies. There may be
-/// none: a shell reads the settings of a service, but does not have its variables.
+/// Makes every [`outward_client`](crate::outward_client) created from now on use the environment's proxies. It is not an error if none is
+/// set: a command in a shell reads a service's settings, but does not have the service's environment.
 ///
 /// # Errors
-/// A variable has an address that cannot be used. The text never contains the address.
+/// Fails if a variable holds an unusable proxy URL. The message never contains the URL.
 pub fn enable() -> Result<(), String> {
     let proxies = read(variable)?;
     ENABLED.get_or_init(|| proxies);
@@ -34,7 +34,8 @@ pub fn is_enabled() -> bool {
     enabled().next().is_some()
 }
 
-/// Whether the environment's proxy is used, in words. `None` if none is named and none is asked for.
+/// Describes for the operator whether the environment's proxy is in use. Returns `None` if no proxy variable is set and `--use-proxy` is
+/// off.
 pub fn describe() -> Option<String> {
     let name = VARIABLES.as_flattened().iter().find(|name| variable(name).is_some());
     Some(match (name, ENABLED.get().is_some()) {
@@ -52,7 +53,7 @@ pub fn describe() -> Option<String> {
     })
 }
 
-/// Why a connection failed, with the state of the proxy if that may be the cause. It never contains the address.
+/// Describes a connection failure, and adds the proxy status if that may be the cause. The text never contains the URL.
 pub fn connection_failure(error: &reqwest::Error) -> String {
     let is_loopback = |url: &Url| {
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
@@ -123,7 +124,7 @@ mod tests {
     async fn other_machines_are_reached_through_the_proxy_and_this_one_directly() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("it listens").to_string();
-        // It stands for the proxy and for a server. A proxy is told the whole address, and a server only the path.
+        // This thread acts as both the proxy and the server. A proxy receives the whole URL, and a server only the path.
         let server = std::thread::spawn(move || {
             [(); 2].map(|()| {
                 let (mut stream, _) = listener.accept().expect("the client connects");

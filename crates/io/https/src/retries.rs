@@ -1,4 +1,4 @@
-//! Carries out the rule of [`retry`] with a clock.
+//! Runs the retry and hedging policy of [`retry`] against a real clock.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use parking_lot::Mutex;
 use retry::{Next, RequestId, RetryPolicy, Try};
 use tokio::time::{Instant, sleep_until};
 
-/// A signer or a beacon node, with its open requests and its budget of repetitions.
+/// The retry state of one endpoint (a signer or a beacon node): its pending requests and its retry budget.
 #[derive(Debug)]
 pub struct Retrier {
     rule: Mutex<retry::EndpointState>,
     started: Instant,
 }
 
-/// One request with all its tries. Dropping it ends the request.
+/// A handle for one request across all of its attempts. Dropping it ends the request.
 #[derive(Debug)]
 pub struct RetriedRequest<'a> {
     retrier: &'a Retrier,
@@ -29,18 +29,18 @@ impl Default for Retrier {
 }
 
 impl Retrier {
-    /// Opens a request. The caller sends its first try at once.
+    /// Registers a new request. The caller sends the first attempt immediately.
     pub fn start(&self, policy: RetryPolicy) -> RetriedRequest<'_> {
         RetriedRequest { retrier: self, id: self.rule.lock().begin(policy, self.started.elapsed()) }
     }
 }
 
 impl RetriedRequest<'_> {
-    /// Awaits a try, and sends companions when the rule asks for them. Each needs its own time limit.
+    /// Awaits the `main` attempt, and sends hedged requests when the policy calls for them. Each attempt needs its own timeout.
     ///
     /// # Errors
-    /// Only the main try's. Open companions are still awaited if that error `may_concern_duplicate`, because one of them may have
-    /// reached the party first.
+    /// Returns only the main attempt's error. If `may_concern_duplicate` is true for that error, pending hedges are awaited first, because
+    /// one of them may have reached the endpoint earlier.
     pub async fn send<T, E, F>(
         &self,
         main: impl Future<Output = Result<T, E>>,
@@ -85,12 +85,12 @@ impl RetriedRequest<'_> {
         }
     }
 
-    /// Notes the success of a try that did not go through [`RetriedRequest::send`].
+    /// Records the success of an attempt that did not go through [`RetriedRequest::send`].
     pub fn note_response(&self) {
         self.retrier.rule.lock().note_response(self.id, Try::Main, self.now());
     }
 
-    /// Notes a failure that may pass, and waits until the next try is due. Returns false if there is none.
+    /// Records a transient failure, and waits until the next attempt is due. Returns false if there will be no further attempt.
     pub async fn wait_for_next_try(&self, retry_after: Option<Duration>) -> bool {
         self.retrier.rule.lock().note_failure(self.id, retry_after, self.now());
         self.wait_for(retry::EndpointState::next_try).await != Next::Never

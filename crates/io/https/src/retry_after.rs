@@ -1,16 +1,16 @@
-//! Reads the pause that a server asks for.
+//! Parses the `Retry-After` header, with which a server requests a delay before the next attempt.
 
 use std::time::{Duration, SystemTime};
 
 use reqwest::Response;
 use reqwest::header::RETRY_AFTER;
 
-/// The pause that the response's `Retry-After` names.
+/// Returns the delay from the response's `Retry-After` header.
 pub fn retry_after(response: &Response) -> Option<Duration> {
     parse_retry_after(response.headers().get(RETRY_AFTER)?.to_str().ok()?, SystemTime::now())
 }
 
-/// `Retry-After` (RFC 9110 10.2.3): seconds, or a date.
+/// Parses a `Retry-After` value (RFC 9110 10.2.3), which is a number of seconds or a date.
 fn parse_retry_after(value: &str, now: SystemTime) -> Option<Duration> {
     let value = value.trim();
     if let Ok(seconds) = value.parse() {

@@ -1,4 +1,4 @@
-//! Reads the system's root certificates, also in a sandboxed process.
+//! Loads the system's root certificates, and keeps them available to a sandboxed process.
 
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -16,10 +16,10 @@ const BUNDLES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// A server with a bad certificate makes the process read the files at most this often.
+/// Minimum interval between reloads of the root certificates, which any server with a bad certificate can trigger.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Set in a sandboxed process.
+/// The certificates and bundle paths that were cached before entering the sandbox. Unset in other processes.
 static KEPT: OnceLock<Kept> = OnceLock::new();
 
 static RELOADED: Mutex<Option<(Instant, Vec<CertificateDer<'static>>)>> = Mutex::new(None);
@@ -29,8 +29,8 @@ struct Kept {
     bundles: Vec<PathBuf>,
 }
 
-/// Reads the system's root certificates for the life of a process that is about to lose its access to files. That process can still
-/// reload the [`certificate_bundles`].
+/// Caches the system's root certificates for the lifetime of a process that is about to lose file access. That process can still reload the
+/// [`certificate_bundles`].
 pub fn keep_system_certificates() {
     let mut bundles = certificate_bundles();
     bundles.retain(|bundle| bundle.exists());
@@ -39,7 +39,7 @@ pub fn keep_system_certificates() {
     KEPT.get_or_init(|| kept);
 }
 
-/// The system's root certificates, read from its files (`SSL_CERT_FILE` and `SSL_CERT_DIR` name other places).
+/// Returns the system's root certificates. `SSL_CERT_FILE` and `SSL_CERT_DIR` override the default locations.
 pub fn system_certificates() -> Vec<CertificateDer<'static>> {
     match KEPT.get() {
         Some(kept) => kept.certificates.clone(),
@@ -47,8 +47,8 @@ pub fn system_certificates() -> Vec<CertificateDer<'static>> {
     }
 }
 
-/// The files that a sandboxed process needs in order to reload the root certificates. Directories stay closed to it, because they may
-/// hold private keys too.
+/// Returns the files that a sandboxed process needs in order to reload the root certificates. It gets no access to certificate directories,
+/// because they may also hold private keys.
 pub fn certificate_bundles() -> Vec<PathBuf> {
     let has_directories = std::env::var_os("SSL_CERT_DIR").is_some_and(|list| !list.is_empty());
     match std::env::var_os("SSL_CERT_FILE") {
@@ -58,7 +58,7 @@ pub fn certificate_bundles() -> Vec<PathBuf> {
     }
 }
 
-/// The root certificates that are on disk now.
+/// Reloads the root certificates from disk, at most once per `RELOAD_INTERVAL`.
 pub(crate) fn reloaded_certificates() -> Vec<CertificateDer<'static>> {
     let mut reloaded = RELOADED.lock();
     reloaded.take_if(|(at, _)| at.elapsed() >= RELOAD_INTERVAL);

@@ -1,4 +1,4 @@
-//! Single HTTP requests to servers that the operator named, with limits.
+//! One-off HTTP requests to servers that the operator has configured, with time and size limits.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -10,27 +10,27 @@ use url::Url;
 use crate::proxy::connection_failure;
 use crate::{BodyError, innermost, outward_client};
 
-/// Longest wait for a complete answer.
+/// Timeout for a complete response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Longest wait where the server has to decrypt keystores first.
+/// Timeout for requests that make the server decrypt keystores before it responds.
 const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Puts a failed connection into words. Only requests that may go through a proxy name it.
+/// A function that describes a failed connection. The description mentions the proxy only for requests that may go through one.
 type Cause = fn(&reqwest::Error) -> String;
 
-/// Fetches at most `max_bytes`.
+/// Sends a GET request and returns the response body, which may have at most `max_bytes`.
 ///
 /// # Errors
-/// The request fails or the response is too long. The text names the cause and never contains the address.
+/// The request fails or the response is too long. The message gives the cause and never contains the URL.
 pub async fn get(url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
     send_request(client(url, outward_client)?.get(url.clone()), max_bytes, connection_failure).await
 }
 
-/// Fetches a page of a server that listens on this address, which may stand for all of this machine's.
+/// Fetches `path` from the server that listens on `address`. An unspecified IP address, such as `0.0.0.0`, is replaced by loopback.
 ///
 /// # Errors
-/// The request fails or the response is too long. The text names the cause and never contains the address.
+/// The request fails or the response is too long. The message gives the cause and never contains the URL.
 pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Result<Vec<u8>, Failure> {
     if address.ip().is_unspecified() {
         address.set_ip(if address.is_ipv4() {
@@ -43,18 +43,18 @@ pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Re
     exchange(client(&url, crate::client)?.get(url), max_bytes, innermost).await
 }
 
-/// Like `get`, with a bearer token if there is one, and never through a proxy.
+/// Like `get`, but sends an optional bearer token and never uses a proxy.
 ///
 /// # Errors
-/// The request fails or the response is too long. The text names the cause and never contains the address.
+/// The request fails or the response is too long. The message gives the cause and never contains the URL.
 pub async fn get_as(token: Option<&str>, url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
     send_request(with_token(client(url, crate::client)?.get(url.clone()), token), max_bytes, innermost).await
 }
 
-/// Sends JSON with a bearer token and returns the answer, which may take minutes. It never goes through a proxy.
+/// Posts JSON with an optional bearer token and returns the response body, which may take minutes. Never uses a proxy.
 ///
 /// # Errors
-/// The request fails or the response is too long. The text names the cause and never contains the address.
+/// The request fails or the response is too long. The message gives the cause and never contains the URL.
 pub async fn post_as(
     token: Option<&str>,
     url: &Url,
@@ -69,19 +69,19 @@ fn with_token(request: RequestBuilder, token: Option<&str>) -> RequestBuilder {
     token.into_iter().fold(request, RequestBuilder::bearer_auth)
 }
 
-/// Sends JSON and returns the answer.
+/// Posts JSON and returns the response body.
 ///
 /// # Errors
-/// The request fails or the response is too long. The text names the cause and never contains the address.
+/// The request fails or the response is too long. The message gives the cause and never contains the URL.
 pub async fn post(url: &Url, request: &serde_json::Value, max_bytes: usize) -> Result<Vec<u8>, String> {
     send_request(client(url, outward_client)?.post(url.clone()).json(request), max_bytes, connection_failure)
         .await
 }
 
-/// Sends a POST request that `complete` has given its headers and its body. Returns the answer with any status, still unread.
+/// Sends a POST request whose headers and body are set by `complete`. Returns the unread response, whatever its status.
 ///
 /// # Errors
-/// No answer comes. The text names the cause and never contains the address.
+/// No response arrives. The message gives the cause and never contains the URL.
 pub async fn post_with(
     url: &Url,
     complete: impl FnOnce(RequestBuilder) -> RequestBuilder,
@@ -90,7 +90,7 @@ pub async fn post_with(
     request.send().await.map_err(|error| problem(&error, connection_failure))
 }
 
-/// The address without its secrets. Providers put access keys into the path too.
+/// Formats a URL for display, with its secrets redacted. The path is hidden too, because providers put access keys there.
 pub fn shown(url: &Url) -> String {
     // Without `http://`, the user is taken for the scheme.
     let Some(host) = url.host_str() else { return "…".to_owned() };
@@ -99,13 +99,13 @@ pub fn shown(url: &Url) -> String {
     format!("{}://{host}{port}{rest}", url.scheme())
 }
 
-/// Why a request has brought no page. The text never contains the address.
+/// The error for a failed HTTP request. Its message never contains the URL.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// The server has answered with this status.
+    /// The server responded with this unsuccessful status.
     #[error("{}", describe_status(*.0))]
     Status(StatusCode),
-    /// No usable answer has come, for this reason.
+    /// No usable response arrived. Contains the reason.
     #[error("{0}")]
     NoResponse(String),
 }
@@ -152,7 +152,7 @@ async fn exchange(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Re
     })
 }
 
-/// What went wrong. It never contains the address.
+/// Describes a failed request for the operator. The text never contains the URL.
 fn problem(error: &reqwest::Error, cause: Cause) -> String {
     if error.is_timeout() {
         return "the request timed out".to_owned();

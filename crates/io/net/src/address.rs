@@ -1,4 +1,4 @@
-//! What an address says: its transport, its socket, and who can use it.
+//! Helpers for multiaddrs: their transport, their socket address, and from where they are reachable.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -28,7 +28,7 @@ pub fn tcp_address(socket: SocketAddr) -> Multiaddr {
     Transport::Tcp.address(socket)
 }
 
-/// The transport of an address, or that of the way to its relay.
+/// Returns an address's transport. For a relayed address, this is the transport used to reach the relay.
 pub(crate) fn transport_of(address: &Multiaddr) -> Transport {
     if address.iter().any(|part| part == Protocol::QuicV1) { Transport::Quic } else { Transport::Tcp }
 }
@@ -41,7 +41,7 @@ pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     }
 }
 
-/// The socket of a direct address. A host name has none.
+/// Returns the transport and socket address of a direct multiaddr, or `None` if it has a host name.
 pub(crate) fn socket_of(address: &Multiaddr) -> Option<(Transport, SocketAddr)> {
     if !is_dialable(address) {
         return None;
@@ -60,7 +60,8 @@ pub fn ipv4_and_port(address: &Multiaddr) -> Option<(Ipv4Addr, u16)> {
     }
 }
 
-/// The QUIC address with the host and the port of a TCP address. No router lies on the way to a loopback address, so it has none.
+/// Returns the QUIC address with the same host and port as a TCP address. Returns `None` for a loopback address, where there is no router
+/// to traverse.
 pub(crate) fn quic_twin(address: &Multiaddr) -> Option<Multiaddr> {
     if !is_dialable(address) || is_loopback(address) {
         return None;
@@ -71,7 +72,7 @@ pub(crate) fn quic_twin(address: &Multiaddr) -> Option<Multiaddr> {
     Some(Multiaddr::from(host).with(Protocol::Udp(port)).with(Protocol::QuicV1))
 }
 
-/// The relay of a circuit. `None` for a direct address.
+/// Returns the relay's peer ID in a circuit address, or `None` for a direct address.
 pub(crate) fn relay_of(address: &Multiaddr) -> Option<PeerId> {
     let mut pairs = address.iter().zip(address.iter().skip(1));
     pairs.find_map(
@@ -84,7 +85,7 @@ pub(crate) fn is_circuit(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
 }
 
-/// Whether this is the address of a TCP or QUIC socket, perhaps with the identity of who listens there.
+/// Returns true for a direct TCP or QUIC address, with or without a trailing peer ID.
 pub fn is_dialable(address: &Multiaddr) -> bool {
     let mut parts = address.iter();
     let host = matches!(
@@ -104,13 +105,13 @@ pub(crate) fn is_loopback(address: &Multiaddr) -> bool {
     ip_of(address).is_some_and(|ip| ip.is_loopback())
 }
 
-/// Whether an address is one of the internet, and not of this machine or a private network.
+/// Returns true if the multiaddr has a public IP address, as opposed to a local or private one.
 pub(crate) fn is_public(address: &Multiaddr) -> bool {
     ip_of(address).is_some_and(is_public_ip)
 }
 
-/// The networks of IPv4 that are not part of the internet, from IANA's registry of special addresses. Those for documentation and for
-/// benchmarks are missing on purpose: no home has them, and test networks use them in the place of public ones.
+/// The IPv4 ranges that are not publicly routable, from IANA's special-purpose address registry. The documentation and benchmarking ranges
+/// are omitted on purpose: no home network uses them, and test networks use them as public addresses.
 const NOT_PUBLIC: [(Ipv4Addr, u32); 10] = [
     (Ipv4Addr::new(0, 0, 0, 0), 8),
     (Ipv4Addr::new(10, 0, 0, 0), 8),
@@ -121,14 +122,14 @@ const NOT_PUBLIC: [(Ipv4Addr, u32); 10] = [
     (Ipv4Addr::new(172, 16, 0, 0), 12),
     // DS-Lite and 464XLAT.
     (Ipv4Addr::new(192, 0, 0, 0), 24),
-    // The former relays of 6to4.
+    // The deprecated 6to4 relay range.
     (Ipv4Addr::new(192, 88, 99, 0), 24),
     (Ipv4Addr::new(192, 168, 0, 0), 16),
     // Multicast, the reserved rest, and broadcast.
     (Ipv4Addr::new(224, 0, 0, 0), 3),
 ];
 
-/// Whether the internet routes it to one machine.
+/// Returns true for a globally routable unicast address.
 pub fn is_public_ip(ip: IpAddr) -> bool {
     match ip.to_canonical() {
         IpAddr::V4(ip) => {
@@ -141,12 +142,12 @@ pub fn is_public_ip(ip: IpAddr) -> bool {
     }
 }
 
-/// Whether it is an address of Teredo, 6to4 or another protocol's own. The first two contain the home's address of IPv4.
+/// Returns true for Teredo, 6to4 and other ranges reserved for protocols. Teredo and 6to4 addresses embed the home's IPv4 address.
 fn is_of_protocol(ip: Ipv6Addr) -> bool {
     matches!(ip.segments(), [0x2001, 0..0x200, ..] | [0x2002, ..])
 }
 
-/// Whether another machine can name this one by the address.
+/// Returns true if other machines could use `ip` to reach this one. Loopback, link-local and IPv6 transition addresses do not qualify.
 pub fn is_known_elsewhere(ip: IpAddr) -> bool {
     match ip.to_canonical() {
         // Every machine with DS-Lite or 464XLAT has the same address of 192.0.0.0/24.
@@ -155,8 +156,8 @@ pub fn is_known_elsewhere(ip: IpAddr) -> bool {
     }
 }
 
-/// Of the addresses that are listened on, those that other machines can use, if there are any. Peers keep only the first few, so the
-/// public ones come first.
+/// Selects the listen addresses that other machines can use, or the loopback ones if there are none. Public addresses come first, because
+/// peers keep only the first few.
 pub(crate) fn for_others(listening: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
     let (mut shared, local): (Vec<_>, Vec<_>) =
         listening.into_iter().partition(|address| ip_of(address).is_some_and(is_known_elsewhere));
@@ -164,7 +165,7 @@ pub(crate) fn for_others(listening: impl IntoIterator<Item = Multiaddr>) -> Vec<
     if shared.is_empty() { local.into_iter().filter(is_loopback).collect() } else { shared }
 }
 
-/// The addresses that the operator names, each with its QUIC twin if the host listens for QUIC.
+/// Returns the configured external addresses, plus their QUIC equivalents if the host listens for QUIC.
 pub(crate) fn with_twins(external: &[Multiaddr], listening: &[Multiaddr]) -> Vec<Multiaddr> {
     let has_quic = listening.iter().any(|address| transport_of(address) == Transport::Quic);
     let mut addresses = external.to_vec();
@@ -174,7 +175,7 @@ pub(crate) fn with_twins(external: &[Multiaddr], listening: &[Multiaddr]) -> Vec
     addresses
 }
 
-/// The addresses in their order, without repetitions.
+/// Removes duplicate addresses, preserving the order.
 pub(crate) fn once_each(addresses: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
     let mut seen = std::collections::HashSet::new();
     addresses.into_iter().filter(|address| seen.insert(address.clone())).collect()

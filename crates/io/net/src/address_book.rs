@@ -1,4 +1,4 @@
-//! The addresses under which each peer may be reached.
+//! The address book: the known addresses of each peer, and which of them to dial.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +9,23 @@ use tokio::time::Instant;
 
 use crate::address::{Transport, is_dialable, is_public, once_each, quic_twin, socket_of, transport_of};
 
-/// Configured addresses, which stay; addresses that a peer announced, which it may replace; and where it was last seen.
+/// Stores each peer's addresses: the configured ones, which stay; the announced ones, which the peer may replace; and the last one
+/// observed.
 pub(crate) struct AddressBook {
     limit: usize,
     configured: BTreeMap<PeerIndex, Vec<Multiaddr>>,
     learned: BTreeMap<PeerIndex, Vec<Multiaddr>>,
-    /// The public address of each peer's latest direct connection. Earlier releases and Charon do not announce a new one.
+    /// The public address of each peer's latest direct connection. Needed because Charon and earlier releases do not announce address
+    /// changes.
     seen: BTreeMap<PeerIndex, Multiaddr>,
-    /// Peers whose next dial leaves out all but the configured addresses.
+    /// Peers whose next dial uses only their configured addresses.
     doubted: BTreeSet<PeerIndex>,
-    /// Addresses that are not dialled for a while, because another program of the peer's operator answers there.
+    /// Addresses that are not dialled for a while, because another of the peer operator's programs responds there.
     avoided: Vec<(PeerIndex, Multiaddr, Instant)>,
 }
 
 impl AddressBook {
-    /// At most `limit` configured addresses are kept of a peer, and as many announced ones.
+    /// Creates an empty address book that keeps up to `limit` configured and `limit` announced addresses per peer.
     pub(crate) fn new(limit: usize) -> AddressBook {
         AddressBook {
             limit,
@@ -35,14 +37,14 @@ impl AddressBook {
         }
     }
 
-    /// Addresses from the configuration or the peer's ENR.
+    /// Sets a peer's configured addresses, which come from the configuration or the peer's ENR.
     pub(crate) fn configure(&mut self, peer: PeerIndex, addresses: &[Multiaddr]) {
         let addresses = addresses.iter().take(self.limit).map(without_identity).flat_map(each_family);
         let addresses = addresses.collect();
         self.configured.insert(peer, addresses);
     }
 
-    /// More addresses from the configuration.
+    /// Adds to a peer's configured addresses, up to the limit.
     pub(crate) fn add(&mut self, peer: PeerIndex, addresses: &[Multiaddr]) {
         let known = self.configured.entry(peer).or_default();
         for address in addresses.iter().map(without_identity).flat_map(each_family) {
@@ -52,25 +54,25 @@ impl AddressBook {
         }
     }
 
-    /// Addresses that the peer announces. They replace those it announced before.
+    /// Stores the addresses that a peer announced, replacing its previous announcement.
     ///
-    /// Only the peer itself can announce them, on an authenticated connection, and only addresses of TCP and QUIC count.
-    /// A dial to them must authenticate the peer again.
+    /// Only the peer itself can announce them, on an authenticated connection, and only TCP and QUIC addresses are kept. A dial to them
+    /// must authenticate the peer again.
     pub(crate) fn learn(&mut self, peer: PeerIndex, addresses: &[Multiaddr]) {
         let addresses =
             addresses.iter().filter(|address| is_dialable(address)).take(self.limit).map(without_identity);
         self.learned.insert(peer, once_each(addresses.flat_map(each_family)));
     }
 
-    /// Addresses that were learned in an earlier run. They count until the peer announces any.
+    /// Restores a peer's addresses from an earlier run. They are used until the peer announces its own.
     pub(crate) fn recall(&mut self, peer: PeerIndex, addresses: &[Multiaddr]) {
         if !self.learned.contains_key(&peer) {
             self.learn(peer, addresses);
         }
     }
 
-    /// The peer has a direct connection from this address. One that it has dialled over TCP has a port on which nobody listens, so
-    /// the port is taken from its known addresses.
+    /// Records the remote address of a direct connection to the peer. An inbound TCP connection comes from an ephemeral port, so the port
+    /// is taken from the peer's known addresses.
     pub(crate) fn see(&mut self, peer: PeerIndex, remote: &Multiaddr, is_dialled: bool) {
         let Some((transport, mut socket)) = socket_of(remote) else { return };
         if !is_public(remote) {
@@ -84,7 +86,7 @@ impl AddressBook {
         self.seen.insert(peer, transport.address(socket));
     }
 
-    /// The addresses that are not configured, the one at which the peer was seen first.
+    /// Returns the peer's learned addresses: first the last observed one, then the announced ones.
     pub(crate) fn learned(&self, peer: PeerIndex) -> Vec<Multiaddr> {
         once_each(
             self.seen.get(&peer).into_iter().chain(self.learned.get(&peer).into_iter().flatten()).cloned(),
@@ -99,25 +101,25 @@ impl AddressBook {
         self.avoided.retain(|(of, ..)| *of != peer);
     }
 
-    /// Does not dial the address until then, because another program of the peer's operator answers there.
+    /// Stops dialling `address` until `until`, because another of the peer operator's programs responds there.
     pub(crate) fn avoid(&mut self, peer: PeerIndex, address: &Multiaddr, until: Instant) {
         self.avoided.push((peer, without_identity(address), until));
     }
 
-    /// A learned address has led to another node. Whoever names such addresses can name new ones, each of which answers sooner than
-    /// the peer, so the configured addresses get a dial of their own.
+    /// Restricts the next dial to the peer's configured addresses, after a learned address led to another node. Otherwise, whoever
+    /// announced that address could keep announcing new ones that respond faster than the peer.
     pub(crate) fn doubt(&mut self, peer: PeerIndex) {
         self.doubted.insert(peer);
     }
 
-    /// Whether this address of the peer is not to be dialled now.
+    /// Returns true if dialling this address of the peer is currently suspended.
     pub(crate) fn is_avoided(&self, peer: PeerIndex, address: &Multiaddr, now: Instant) -> bool {
         let address = without_identity(address);
         self.avoided.iter().any(|(of, known, until)| *of == peer && *known == address && now < *until)
     }
 
-    /// The addresses of this transport to dial now, each once, configured ones first. A configured `host:port` counts for both
-    /// transports, because records and invitations name only that.
+    /// Returns the peer's addresses to dial over `transport`, without duplicates and with configured ones first. A configured `host:port`
+    /// is used for both transports, because ENRs and invitations contain nothing more.
     pub(crate) fn dialable(&mut self, peer: PeerIndex, transport: Transport, now: Instant) -> Vec<Multiaddr> {
         self.avoided.retain(|(.., until)| now < *until);
         let configured = self.configured.get(&peer).into_iter().flatten();
@@ -130,14 +132,14 @@ impl AddressBook {
         addresses
     }
 
-    /// All addresses, each once, configured ones first.
+    /// Returns all known addresses of the peer, without duplicates and with configured ones first.
     pub(crate) fn of(&self, peer: PeerIndex) -> Vec<Multiaddr> {
         once_each(self.configured.get(&peer).into_iter().flatten().cloned().chain(self.learned(peer)))
     }
 }
 
-/// A DNS name may have IPv4 and IPv6 addresses, which the transport tries one after another. If the first one is
-/// silent, it takes all the time, so both families are dialled in parallel.
+/// Adds an IPv6-only variant of a DNS address, so that both IP families are dialled in parallel. The transport tries a name's addresses in
+/// sequence, so an unresponsive first one would use up the whole timeout.
 fn each_family(address: Multiaddr) -> Vec<Multiaddr> {
     let Some(Protocol::Dns(name)) = address.iter().next() else { return vec![address] };
     let host = Protocol::Dns6(name.into_owned().into());
@@ -145,7 +147,7 @@ fn each_family(address: Multiaddr) -> Vec<Multiaddr> {
     vec![address, second]
 }
 
-/// Removes the peer's identity, which the roster has, so that equal addresses compare as equal.
+/// Strips the trailing peer ID, which the peer map already has, so that equal addresses compare as equal.
 fn without_identity(address: &Multiaddr) -> Multiaddr {
     let mut address = address.clone();
     if matches!(address.iter().last(), Some(Protocol::P2p(_))) {

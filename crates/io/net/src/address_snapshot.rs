@@ -1,4 +1,4 @@
-//! What a host knows of its own whereabouts and of those of its peers.
+//! A snapshot of what a host knows about its own addresses and those of its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -8,46 +8,46 @@ use qbft::PeerIndex;
 
 use crate::mapping::Mapping;
 
-/// The state of a host's addresses at one moment.
+/// A snapshot of a host's public address, its port mapping and its peers' addresses.
 #[derive(Clone, Debug, Default)]
 pub struct AddressSnapshot {
     /// The public IPv4 address at which most peers and relays see this node.
     pub seen_at: Option<Ipv4Addr>,
-    /// What the router has made of the request to open the port.
+    /// The result of the port mapping request to the router.
     pub mapping: Mapping,
-    /// Each other node of the cluster.
+    /// The addresses of every other node in the cluster.
     pub peers: BTreeMap<PeerIndex, PeerAddresses>,
 }
 
-/// What a host knows of one peer's whereabouts.
+/// One peer's known addresses, and the routes over which it is connected.
 #[derive(Clone, Debug, Default)]
 pub struct PeerAddresses {
-    /// The addresses that the peer has announced or was seen at, without those of loopback.
+    /// The peer's announced and observed addresses, excluding loopback.
     pub learned: Vec<Multiaddr>,
-    /// The ways on which it answers in time.
+    /// The routes on which the peer responds in time.
     pub ways: BTreeSet<Way>,
-    /// Where a stranger might reach it, if it relays.
+    /// If the peer acts as a relay, an address at which a node outside the cluster might reach it.
     pub rendezvous_point: Option<RendezvousPoint>,
 }
 
-/// An address at which this node has reached a peer that relays.
+/// An address at which this node has successfully dialled a peer that acts as a relay.
 #[derive(Clone, Debug)]
 pub struct RendezvousPoint {
     /// The address, with the peer's identity.
     pub address: Multiaddr,
-    /// Whether the connection needed no hole in a router. Only a dial over TCP from a new port shows that.
+    /// True if the connection is known to work without hole punching. Only a TCP dial from a fresh port proves that.
     pub is_open: bool,
-    /// Whether the address is a host name or a public one.
+    /// True if the address is a host name or a public IP address.
     pub is_public: bool,
 }
 
-/// A way to a peer.
+/// The route that a connection to a peer takes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
-    /// A connection of its own.
+    /// A direct connection.
     Direct,
-    /// Through another node of the cluster.
+    /// Relayed through another node of the cluster.
     Peer(PeerIndex),
-    /// Through the relay with this name in the log and the metrics.
+    /// Relayed through an external relay, identified by its name in logs and metrics.
     Relay(String),
 }

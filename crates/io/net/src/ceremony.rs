@@ -1,4 +1,4 @@
-//! The network of a key ceremony: carries the messages of `dkg` between the operators' nodes.
+//! Networking for a key ceremony: carries `dkg` messages between the operators' nodes.
 //!
 //! ```text
 //!   node ── send ──► Codec ──► CeremonySender: repeats until read ──► one stream per message ──► peer
@@ -8,12 +8,10 @@
 //!   node ── send(Step), give_up, leave ──► LocalStatus ──► SyncClient ──► ten reports a second ──►┘
 //! ```
 //!
-//! Peers send each other reports about their step, and each report is answered. A peer has *joined* when its reports
-//! reach us and it accepts ours. Messages to a peer that disconnects are dropped, and the ceremony sends them again
-//! when the peer joins again.
+//! Peers report their current step to each other, and each report gets a response. A peer has *joined* when its reports reach us and it
+//! accepts ours. Messages to a peer that disconnects are dropped, and the ceremony resends them when the peer rejoins.
 //!
-//! **Never here:** the encodings of messages (`wire::ceremony`), what a message means for the ceremony (`dkg`), journals and files
-//! (`setup`).
+//! **Never here:** message encodings (`wire::ceremony`), what a message means for the ceremony (`dkg`), journals and files (`setup`).
 //!
 //! **Read next:** [`Host`], then [`Codec`], then `sync.rs`.
 
@@ -35,14 +33,14 @@ pub use host::Host;
 
 /// The configuration of a key ceremony's host.
 pub struct Config {
-    /// The node's key, address and peers. When a running cluster is changed, indices may be missing among the peers.
+    /// The node's key, addresses and peers. In a ceremony that changes a running cluster, the peer indices may have gaps.
     pub host: HostConfig,
-    /// The hash of the definition. Operators with another hash take part in another ceremony.
+    /// The cluster definition's hash. Operators with a different hash are in a different ceremony.
     pub definition_hash: [u8; 32],
-    /// What binds announcements to this ceremony: the definition hash when keys are made, the lock hash when only shares
-    /// are new (docs/protocol/wire.md 6.3).
+    /// The session ID that binds announcements to this ceremony: the definition hash for key generation, or the lock hash for resharing
+    /// (docs/protocol/wire.md 6.3).
     pub session: [u8; 32],
-    /// The protocol version of all operators' nodes.
+    /// The Charon protocol version, which all operators' nodes must share.
     pub charon_version: CharonVersion,
     /// The operator's name for this node. Peers receive its first 32 characters.
     pub nickname: String,
@@ -56,43 +54,43 @@ impl Config {
     }
 }
 
-/// Something happened.
+/// An event that the ceremony's network reports to the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A peer takes part, perhaps again.
+    /// A peer joined or rejoined the ceremony.
     Joined(PeerIndex),
-    /// A peer has disconnected, perhaps only for a moment.
+    /// A peer disconnected, possibly only briefly.
     Left(PeerIndex),
-    /// A peer has come to another step.
+    /// A peer reported a different ceremony step.
     Reached {
         /// The peer.
         peer: PeerIndex,
-        /// Its step. It may be lower than before, if the peer has restarted.
+        /// The peer's step. It may be lower than before if the peer has restarted.
         step: u64,
     },
     /// A message for the ceremony.
     Message(IncomingMessage),
-    /// A peer has ended the ceremony.
+    /// A peer aborted the ceremony.
     GaveUp {
         /// The peer.
         peer: PeerIndex,
-        /// Why, in its words.
+        /// The reason that the peer gave.
         why: String,
     },
-    /// A peer is connected, but takes part in another ceremony or none. This node keeps asking it.
+    /// A peer is connected, but is in a different ceremony or in none. This node keeps retrying.
     Refused {
         /// The peer.
         peer: PeerIndex,
         /// The reason, from the peer or this node.
         why: String,
     },
-    /// A peer sent its name.
+    /// A peer sent its nickname and version.
     Named {
         /// The peer.
         peer: PeerIndex,
-        /// Its operator's name for it; may be empty.
+        /// The nickname that the peer's operator chose. May be empty.
         nickname: String,
-        /// The version it speaks.
+        /// The peer's protocol version.
         version: String,
     },
 }

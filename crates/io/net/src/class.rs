@@ -9,34 +9,34 @@ use crate::limits::Limits;
 /// A message class. Each has its own protocol and, per peer, its own queues, so no class waits for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
-    /// Consensus messages; one way.
+    /// Consensus messages. One-way.
     Consensus,
-    /// Partial signatures; one way.
+    /// Partial signatures. One-way.
     Partials,
-    /// Versions, names and clocks; request and response.
+    /// The exchange of versions, nicknames and clock readings. Request-response.
     PeerInfo,
-    /// Charon's priority protocol, once an epoch; request and response.
+    /// Charon's priority protocol, which runs once per epoch. Request-response.
     Priorities,
-    /// The rollback check between Phalanx nodes; request and response.
+    /// The rollback check between Phalanx nodes. Request-response.
     Watermarks,
-    /// Registrations that change fee recipients, between Phalanx nodes; one way.
+    /// Builder registrations that change fee recipients, between Phalanx nodes. One-way.
     Registrations,
 }
 
-/// Charon's former name of the exchange of priorities is `charon/priority/2.0.0`. libp2p takes no name without a slash in
-/// front, so this one stands for it inside of Phalanx.
+/// The internal alias for `charon/priority/2.0.0`, Charon's old name for the priority protocol. libp2p requires a leading slash, so this
+/// alias replaces the first character with one.
 pub(crate) const OLD_PRIORITIES: &str = "/haron/priority/2.0.0";
 
-/// The encoding of consensus messages and partial signatures that a peer reads.
+/// The wire encoding in which a peer accepts consensus messages and partial signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
-    /// Charon's, which every peer reads.
+    /// Charon's encoding, which every peer supports.
     Charon,
-    /// That of the fast protocol (docs/protocol/fast-wire.md).
+    /// The fast protocol's encoding (docs/protocol/fast-wire.md).
     Fast,
 }
 
-/// The protocols of streams with many messages, in the order in which they are offered. Only Phalanx speaks them.
+/// The protocols of shared streams, which carry many messages each, in order of preference. Only Phalanx supports them.
 const SHARED: [(Class, Encoding, &str); 4] = [
     (Class::Consensus, Encoding::Fast, "/phalanx/consensus/2.0.0"),
     (Class::Consensus, Encoding::Charon, "/phalanx/consensus/1.0.0"),
@@ -45,7 +45,7 @@ const SHARED: [(Class, Encoding, &str); 4] = [
 ];
 
 impl Encoding {
-    /// The dialect of a protocol whose streams carry many messages. `None` for any other protocol.
+    /// Returns the encoding of a shared-stream protocol (many messages per stream), or `None` for any other protocol.
     pub(crate) fn of_shared(protocol: &StreamProtocol) -> Option<Encoding> {
         let (_, encoding, _) = SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref())?;
         Some(encoding)
@@ -63,7 +63,7 @@ impl Class {
         Class::Registrations,
     ];
 
-    /// The protocol's name on the wire (docs/protocol/wire.md 2.3). Only Phalanx speaks the last two.
+    /// Returns the protocol ID on the wire (docs/protocol/wire.md 2.3). Only Phalanx supports `Watermarks` and `Registrations`.
     pub const fn id(self) -> &'static str {
         match self {
             Class::Consensus => "/charon/consensus/qbft/2.0.0",
@@ -91,12 +91,12 @@ impl Class {
         StreamProtocol::new(self.id())
     }
 
-    /// The protocols of streams that carry many small messages of the class, the newest first.
+    /// Returns this class's shared-stream protocols, which carry many small messages per stream, newest first.
     pub(crate) fn shared_protocols(self) -> impl Iterator<Item = StreamProtocol> {
         SHARED.into_iter().filter(move |(class, ..)| *class == self).map(|(.., id)| StreamProtocol::new(id))
     }
 
-    /// The protocol of a stream that carries one message in that dialect.
+    /// Returns the protocol for a stream that carries a single message in `encoding`.
     pub(crate) fn protocol_in(self, encoding: Encoding) -> StreamProtocol {
         if encoding == Encoding::Fast
             && let Some(shared) = self.shared_protocols().next()
@@ -106,7 +106,7 @@ impl Class {
         self.protocol()
     }
 
-    /// The protocols of a running cluster.
+    /// Returns the protocols of all message classes, including the shared-stream variants.
     pub(crate) fn protocols() -> Vec<StreamProtocol> {
         let shared = SHARED.map(|(.., id)| StreamProtocol::new(id));
         let own = Class::ALL.map(Class::protocol).into_iter();

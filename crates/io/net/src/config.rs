@@ -17,20 +17,20 @@ use crate::subprotocol::Subprotocol;
 pub struct Config {
     /// The node's key, address and peers. The peers are all operators in the order of the lock.
     pub host: HostConfig,
-    /// The cluster's lock hash, shown to peers.
+    /// The cluster's lock hash, which is sent to peers.
     pub lock_hash: [u8; 32],
-    /// A hash of the key shares. A node with other shares belongs to another cluster, even of the same operators. Added
-    /// validators do not change it, because the nodes take a new lock one after another.
+    /// A hash that identifies the cluster's key shares. A node with different shares belongs to another cluster, even if the operators are
+    /// the same. Adding validators does not change the hash, because the nodes adopt a new lock one at a time.
     pub key_shares: [u8; 32],
-    /// The cluster's validators. Bundles of partial signatures name these by a few bytes, and any others by their whole keys.
+    /// The cluster's validators. Bundles of partial signatures refer to these by a few bytes, and to any others by their full public keys.
     pub validators: Vec<GroupKey>,
-    /// The chain, whose forks and sizes decide encodings.
+    /// The chain specification, whose forks and sizes determine the encodings.
     pub spec: Arc<Spec>,
     /// What this node reports about itself in its peer information.
     pub about: NodeInfo,
 }
 
-/// What the hosts of a running cluster and of a key ceremony have in common.
+/// The settings shared by a running cluster's host and a key ceremony's host.
 pub struct HostConfig {
     /// The node's key: its libp2p identity, which also signs its consensus messages.
     pub key: NodeKey,
@@ -38,41 +38,42 @@ pub struct HostConfig {
     pub me: PeerIndex,
     /// All operators, ourselves included, by ascending index.
     pub peers: Vec<PeerConfig>,
-    /// Where to listen, beside the extras of `listeners.rs`; port 0 lets the system choose. Empty: outgoing connections only.
+    /// The listen addresses, in addition to those that `listeners.rs` adds. Port 0 lets the system choose. If empty, the host only dials
+    /// out.
     pub listen: Vec<Multiaddr>,
     /// The public addresses of this node, which it announces to peers.
     pub external: Vec<Multiaddr>,
-    /// P2P relays through which peers meet that cannot connect directly.
+    /// The P2P relays for peers that cannot connect directly.
     pub relays: RelayConfig,
-    /// Limits; the default suits every cluster.
+    /// Resource limits and timeouts. The defaults suit every cluster.
     pub limits: Limits,
-    /// Gets the identity of whoever connects and is refused, because it is none of the peers.
+    /// Receives the peer ID of every inbound connection that is rejected for not being one of the peers.
     pub refused: Option<mpsc::Sender<PeerId>>,
-    /// The subprotocol in which the host talks to its peers. `None` for the host of a cluster, and for those that need no running node.
+    /// The subprotocol over which the host talks to its peers. `None` for a cluster's host, and for hosts that need no running node.
     pub subprotocol: Option<Subprotocol>,
 }
 
 /// The software name and version that a host sends in libp2p's identify protocol.
 #[derive(Clone, Copy)]
 pub(crate) struct Software<'a> {
-    /// Of this program, without `v`.
+    /// This program's version, without a leading `v`.
     pub(crate) version: &'a str,
     pub(crate) purpose: Purpose,
 }
 
-/// What a host is for. An operator may run several hosts with one key at the same time: a node, a ceremony that changes
-/// its cluster, and the node of the changed cluster. Each must find the matching host of the peer.
+/// What a host is used for. An operator may run several hosts with the same key at once: a node, a ceremony that changes its cluster, and
+/// the changed cluster's node. Each must find the peer's host with the same purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// To run the cluster of these key shares.
+    /// Runs the cluster whose key shares have this hash.
     Cluster([u8; 32]),
-    /// To make keys.
+    /// Runs a key ceremony.
     Ceremony,
-    /// To set up a cluster.
+    /// Sets up a new cluster.
     Joining,
-    /// To talk to running nodes in a subprotocol.
+    /// Talks to running nodes over a subprotocol.
     Guest,
-    /// The same for a node that asks whether its lock has ended. Its connections are no news for the log.
+    /// Like `Guest`, for a node that checks whether its lock has been replaced. Its connections are only logged at debug level.
     Visit,
 }
 
@@ -93,7 +94,7 @@ impl Purpose {
         }
     }
 
-    /// Whether the peer's host has another purpose. Other software does not announce one.
+    /// Returns true if the peer's `protocol_version` announces a different purpose. Other software does not announce one.
     pub(crate) fn differs_from(self, protocol_version: &str) -> bool {
         let runs_cluster = announced_shares(protocol_version).is_some();
         let is_visited = matches!(self, Purpose::Guest | Purpose::Visit) && runs_cluster;
@@ -103,16 +104,16 @@ impl Purpose {
     }
 }
 
-/// The other key shares that peers have announced, each by the first bytes of their hash.
+/// The peers that have announced key shares different from this node's, each with the first 8 bytes of those shares' hash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherShares {
-    /// Those of the peers that have not connected with this node's shares since.
+    /// Peers that announced different key shares, and have not connected with matching ones since.
     pub instead: BTreeMap<PeerIndex, [u8; 8]>,
-    /// Those of the peers that have run a second node beside the connected one, as after `phalanx edit`.
+    /// Peers that have run a second node with different key shares alongside the connected one, as after `phalanx edit`.
     pub beside: BTreeMap<PeerIndex, [u8; 8]>,
 }
 
-/// The key shares that the protocol version of a running node announces. Malformed ones count as zeros.
+/// Extracts the key share hash prefix from a running node's protocol version. A malformed hash is read as zeros.
 pub(crate) fn announced_shares(protocol_version: &str) -> Option<[u8; 8]> {
     let digits = protocol_version.strip_prefix(PROTOCOL_VERSION)?.strip_prefix("cluster/")?;
     Some(u64::from_str_radix(digits, 16).unwrap_or(0).to_be_bytes())
@@ -121,27 +122,27 @@ pub(crate) fn announced_shares(protocol_version: &str) -> Option<[u8; 8]> {
 /// One operator of the cluster.
 #[derive(Clone, Debug)]
 pub struct PeerConfig {
-    /// Its position.
+    /// The operator's index in the cluster.
     pub index: PeerIndex,
-    /// Its key.
+    /// The public key of the operator's node.
     pub public_key: NodePublicKey,
-    /// Its addresses: from the configuration, or from its ENR.
+    /// The node's addresses, from the configuration or its ENR.
     pub addresses: Vec<Multiaddr>,
-    /// What the operator calls it; `None`: a name that follows from its key.
+    /// The name that the operator gave this peer. If `None`, a name is derived from its key.
     pub name: Option<String>,
 }
 
-/// The information about this node that it sends to peers.
+/// Information about this node that is sent to its peers.
 #[derive(Clone, Debug, Default)]
 pub struct NodeInfo {
     /// The version of this program, without `v`.
     pub version: String,
-    /// The commit it was built from: 7 hex digits. Anything else is sent as `unknown`.
+    /// The commit that this program was built from, as 7 hex digits. Anything else is sent as `unknown`.
     pub git_hash: String,
     /// The operator's name for this node; may be empty.
     pub nickname: String,
-    /// Whether blocks from builders are wanted.
+    /// Whether this node requests blocks from builders.
     pub builder_api: bool,
-    /// Whether the node has `builder_api` from its peers, and not from its operator.
+    /// True if `builder_api` was adopted from the peers rather than set by the operator.
     pub follows_on_builders: bool,
 }

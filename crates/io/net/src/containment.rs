@@ -1,7 +1,7 @@
-//! Marks the work in which a panic costs one message, stream or connection and nothing else.
+//! Panic containment: marks the work in which a panic only loses one message, stream or connection.
 //!
-//! A node ends when one of its tasks panics. A peer or a relay that finds a way to make a decoder or a library panic must not
-//! be able to end it like that, so whatever handles their bytes runs contained.
+//! A node exits when one of its tasks panics. A peer or relay that can make a decoder or library panic must not be able to stop the node,
+//! so all code that handles their bytes runs contained.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -11,17 +11,17 @@ tokio::task_local! {
     static CONTAINED: ();
 }
 
-/// Whether the network would survive a panic of the caller.
+/// Returns true if the calling code runs contained, so that the network would survive its panic.
 pub fn is_contained() -> bool {
     CONTAINED.try_with(|()| ()).is_ok()
 }
 
-/// Does the work. `None` if it panics.
+/// Runs `work` with panics contained. Returns `None` if it panics.
 pub(crate) fn contain<T>(work: impl FnOnce() -> T) -> Option<T> {
     CONTAINED.sync_scope((), || catch_unwind(AssertUnwindSafe(work)).ok())
 }
 
-/// Marks the future of a task that serves one stream or connection.
+/// Marks a task that serves one stream or connection as contained, so that its panic does not stop the node.
 pub(crate) fn contained<F: Future>(task: F) -> impl Future<Output = F::Output> {
     CONTAINED.scope((), task)
 }

@@ -1,4 +1,4 @@
-//! Decodes messages of peers outside the network tasks, at a limited rate per peer, and queues the results for the node.
+//! Decodes peers' messages outside the network tasks, with a rate limit per peer, and queues the results for the node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,18 +23,18 @@ pub(crate) struct Decoder {
     pub(crate) event_queues: EventQueues,
     pub(crate) metrics: Metrics,
     codec: Arc<Codec>,
-    /// The lock of a peer and class is held while one message is decoded, so that a peer occupies one thread per class.
+    /// One rate limiter per peer and class. Its lock is held while a message is decoded, so a peer occupies at most one thread per class.
     limiters: BTreeMap<(PeerIndex, Class), Arc<Mutex<RateLimiter>>>,
 }
 
-/// Rollback checks and priorities of one peer that are answered: per second, and at once. An honest peer sends a rollback
-/// check per second while it starts, and its priorities once an epoch. The limit is low because an answer costs more than the
-/// request: it lists all validators, or is signed.
+/// The rate limit and burst for one peer's rollback checks and priority requests. An honest peer sends one rollback check per second while
+/// it starts, and its priorities once per epoch. The limit is low because a response costs more than its request: it lists all validators,
+/// or is signed.
 const QUERIES_PER_SECOND: u32 = 4;
 const QUERY_BURST: u32 = 32;
 
-/// The largest message that is decoded without another thread, in bytes. At most fifteen signatures fit in, which take less
-/// than a millisecond.
+/// Messages up to this many bytes are decoded inline, not on another thread. They hold at most fifteen signatures, which take less than a
+/// millisecond.
 const SMALL: usize = 2 << 10;
 
 impl Decoder {
@@ -56,7 +56,7 @@ impl Decoder {
         Decoder { peer_map, event_queues, metrics, codec, limiters }
     }
 
-    /// Waits until the peer's rate allows the message, then decodes it: a large one on a thread for blocking work.
+    /// Waits for the peer's rate limit, then decodes the message. Large messages are decoded on a blocking thread.
     pub(crate) async fn decode<T: Send + 'static>(
         &self,
         from: PeerIndex,

@@ -1,28 +1,28 @@
-//! Why a host cannot start. A peer's misbehaviour is not an error, but a [`PeerFault`](crate::PeerFault).
+//! Errors that prevent a host from starting. A peer's misbehaviour is not an error, but a [`PeerFault`](crate::PeerFault).
 
 use libp2p::Multiaddr;
 use qbft::PeerIndex;
 
-/// Why the network does not start. The cause is the configuration or the machine.
+/// An error that prevents the network from starting, caused by the configuration or the machine.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The peers are not numbered 0, 1, 2, … in order, or too many.
+    /// The peers are not numbered 0, 1, 2, … in order, or there are too many.
     #[error(
         "peers must be numbered from 0 without gaps, up to 256 peers: found peer {found} at position {expected}"
     )]
     PeerOrder {
         /// The position in the list.
         expected: usize,
-        /// The number it has.
+        /// The index of the peer at that position.
         found: PeerIndex,
     },
-    /// Two peers have the same number.
+    /// Two peers have the same index.
     #[error("two peers have the number {0}; each operator needs a unique number")]
     SameNumber(PeerIndex),
     /// Two peers have the same key.
     #[error("peers {0} and {1} have the same node key; each operator needs its own")]
     SameKey(PeerIndex, PeerIndex),
-    /// The node's key is not the one the cluster has for it.
+    /// The node's key does not match its entry in the cluster's peer list.
     #[error(
         "the node key does not match peer {0} in the cluster lock; use the key that the cluster was created with"
     )]
@@ -30,18 +30,18 @@ pub enum Error {
     /// The limits contradict each other.
     #[error("limits: {0}")]
     Limits(&'static str),
-    /// Another program listens there.
+    /// Another program is already listening on the address.
     #[error("cannot listen on {address}: the port is in use; stop the other program or choose another port")]
     PortInUse {
         /// The address.
         address: Multiaddr,
     },
-    /// The address cannot be listened on.
+    /// Listening on the address failed.
     #[error("cannot listen on {address}: {reason}")]
     Listen {
         /// The address.
         address: Multiaddr,
-        /// What the system says.
+        /// The operating system's error message.
         reason: String,
     },
     /// A subprotocol cannot be opened.

@@ -1,7 +1,7 @@
-//! The events that the network sends to the node, and the queues they wait in.
+//! The events that the network sends to the node, and their queues.
 //!
-//! Each peer has one bounded queue per message class, and the queues are read in turn. A peer that floods this node
-//! fills only its own queue. A message counts towards its peer's budget of bytes for as long as it waits there.
+//! Each peer has one bounded queue per message class, and the queues are read round-robin. A peer that floods this node fills only its own
+//! queue. A message counts towards its peer's byte budget while it is queued.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,10 +21,10 @@ use crate::fault::PeerFault;
 use crate::frame::BUDGET_UNIT;
 use crate::peer_map::PeerMap;
 
-/// Something happened.
+/// An event that the network reports to the node.
 #[derive(Debug)]
 pub enum Event {
-    /// A verified consensus message. Another peer than `from` may have signed it.
+    /// A verified consensus message. Its signer may be a peer other than `from`.
     Consensus {
         /// The peer that sent it.
         from: PeerIndex,
@@ -38,23 +38,23 @@ pub enum Event {
         /// The message.
         message: PeerMessage,
     },
-    /// Partial signatures of the peer's own share, not verified yet.
+    /// Partial signatures from the peer's own key shares, not yet verified.
     Partials {
         /// The peer that sent them.
         from: PeerIndex,
         /// The signatures.
         set: PartialSet,
     },
-    /// Registrations that the peer has in place of those in the lock, not verified yet.
+    /// Builder registrations that the peer uses instead of those in the lock, not yet verified.
     Registrations {
         /// The peer that sent them.
         from: PeerIndex,
         /// The registrations.
         registrations: Vec<SignedValidatorRegistration>,
     },
-    /// A peer is connected, perhaps again.
+    /// A peer connected or reconnected.
     Connected(PeerIndex),
-    /// The last connection to a peer is gone.
+    /// The last connection to a peer closed.
     Disconnected(PeerIndex),
     /// A peer sent its peer information.
     PeerInfo {
@@ -62,25 +62,25 @@ pub enum Event {
         peer: PeerIndex,
         /// The information.
         info: PeerInfo,
-        /// Its clock minus ours, in nanoseconds.
+        /// The peer's clock minus ours, in nanoseconds.
         clock_offset_ns: i64,
-        /// How long the answer took.
+        /// The request's round-trip time.
         round_trip: Duration,
     },
-    /// A peer sent its peer information unasked, as it does when its ability to sign changes.
+    /// A peer sent unsolicited peer information, as it does when its ability to sign changes.
     PeerAnnouncement {
         /// The peer.
         peer: PeerIndex,
         /// The information.
         info: PeerInfo,
     },
-    /// A peer asks what we have seen it sign, and waits for the answer.
+    /// A peer is querying what we have seen it sign, and is waiting for the response.
     WatermarkQuery {
         /// The peer.
         from: PeerIndex,
         /// The query.
         query: WatermarkQuery,
-        /// Sends the answer.
+        /// The handle for sending the response.
         responder: WatermarkResponder,
     },
     /// A peer violated a protocol.
@@ -92,12 +92,12 @@ pub enum Event {
     },
 }
 
-/// Sends the answer to one [`Event::WatermarkQuery`].
+/// A handle for responding to one [`Event::WatermarkQuery`].
 #[derive(Debug)]
 pub struct WatermarkResponder(pub(crate) oneshot::Sender<WatermarkReply>);
 
 impl WatermarkResponder {
-    /// Sends the answer, unless the peer has stopped waiting.
+    /// Sends the response, unless the peer has stopped waiting.
     pub fn send(self, reply: WatermarkReply) {
         let _ = self.0.send(reply);
     }
@@ -109,7 +109,7 @@ pub(crate) type ConnectedPeers = BTreeMap<PeerIndex, u64>;
 /// An event in a queue.
 struct Queued {
     event: Event,
-    /// The part of its peer's budget that its message takes, if a message caused it.
+    /// The message's reservation in its peer's byte budget, if a message caused the event.
     reserved: Option<OwnedSemaphorePermit>,
 }
 
@@ -118,7 +118,7 @@ struct Queued {
 const LARGE: usize = 1 << 20;
 
 impl Queued {
-    /// Sends the event to the node, and frees its part of the budget. Returns whether the node still reads.
+    /// Sends the event to the node, and releases its budget reservation. Returns false if the node has dropped its receiver.
     async fn hand_over(self, node: &mpsc::Sender<Event>) -> bool {
         let bytes = self.reserved.as_ref().map_or(0, |reserved| reserved.num_permits() * BUDGET_UNIT);
         let room = if bytes > LARGE { node.max_capacity() } else { 1 };
@@ -128,12 +128,12 @@ impl Queued {
     }
 }
 
-/// The writing ends of the event queues.
+/// The sending ends of the event queues, one per peer and class.
 #[derive(Clone)]
 pub(crate) struct EventQueues(BTreeMap<(PeerIndex, Class), mpsc::Sender<Queued>>);
 
 impl EventQueues {
-    /// Queues for `capacity` events for all peers of `peer_map`, and their reader.
+    /// Creates a queue of `capacity` events for each peer and class, and the reader for all of them.
     pub(crate) fn new(peer_map: &PeerMap, capacity: usize) -> (EventQueues, EventReader) {
         let mut senders = BTreeMap::new();
         let mut event_reader = SelectAll::new();
@@ -170,7 +170,7 @@ impl EventQueues {
     }
 }
 
-/// The reading ends of the event queues.
+/// The receiving ends of the event queues, merged into one stream.
 pub(crate) struct EventReader(SelectAll<BoxStream<'static, Queued>>);
 
 fn events_of(mut queue: mpsc::Receiver<Queued>) -> BoxStream<'static, Queued> {

@@ -1,11 +1,11 @@
-//! What a peer did wrong. The node logs it and goes on.
+//! Protocol violations by peers. The node logs them and continues.
 
 use wire::Reject;
 
 use crate::class::Class;
 use crate::frame::FrameError;
 
-/// A peer's fault.
+/// A protocol violation by a peer. It is reported to the node as an event.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerFault {
     /// A stream carried an invalid frame.
@@ -16,10 +16,10 @@ pub enum PeerFault {
         /// What is wrong.
         error: FrameError,
     },
-    /// A stream was opened, but its message did not come in time.
+    /// The peer opened a stream, but its message did not arrive in time.
     #[error("{}: the message did not arrive within the receive deadline", .0.name())]
     Stalled(Class),
-    /// The peer sends more than its limit. The message was dropped.
+    /// The peer exceeded its limit, so the message was dropped.
     #[error("{}: too many messages to handle in time", .0.name())]
     Overrun(Class),
     /// The message was refused.
@@ -40,14 +40,14 @@ pub enum PeerFault {
         /// Why it was refused.
         reject: Reject,
     },
-    /// Decoding panicked. This is a bug of Phalanx that the peer's message triggered.
+    /// Decoding panicked. This is a Phalanx bug that the peer's message triggered.
     #[error("{}: a message crashed the decoder; please report this bug", .0.name())]
     BrokeDecoder(Class),
 }
 
 impl PeerFault {
-    /// Whether the peer is to blame. A broken connection is no fault, and other versions may know duties and messages that
-    /// this one does not.
+    /// Returns true if the peer is to blame. That excludes broken connections, and unknown duties or messages, which another version may
+    /// support.
     pub(crate) fn is_peer_fault(&self) -> bool {
         match self {
             PeerFault::Frame { error, .. } => !matches!(error, FrameError::Io(_)),

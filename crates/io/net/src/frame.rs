@@ -9,10 +9,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use unsigned_varint::{decode, encode};
 use zeroize::Zeroizing;
 
-/// The reason to refuse a frame. The fault is the sender's, except for `Io`.
+/// An error while reading a frame. The sender is at fault, except for `Io`.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
-    /// It is larger than its protocol allows. Its content was not read.
+    /// The frame is larger than its protocol allows. Its content was not read.
     #[error("a frame of {size} bytes exceeds the limit of {limit}")]
     TooLarge {
         /// The announced size.
@@ -20,23 +20,23 @@ pub enum FrameError {
         /// The limit of the protocol.
         limit: usize,
     },
-    /// Its length is not a varint.
+    /// The length prefix is not a valid varint.
     #[error("the frame length is not an unsigned varint")]
     BadLength,
-    /// The stream ended first.
+    /// The stream ended before the frame was complete.
     #[error("the stream ended in the middle of a frame")]
     Incomplete,
-    /// The stream broke.
+    /// Reading from the stream failed.
     #[error("stream error: {0}")]
     Io(#[source] io::Error),
 }
 
-/// A message with its length in front, ready to be written to any number of peers.
+/// A length-prefixed message, ready to be written to any number of peers.
 #[derive(Clone, Debug)]
 pub(crate) struct Frame(Bytes);
 
 impl Frame {
-    /// Puts the length in front of a message.
+    /// Creates a frame by prefixing `message` with its length.
     pub(crate) fn new(message: &[u8]) -> Frame {
         let mut buffer = encode::usize_buffer();
         let length = encode::usize(message.len(), &mut buffer);
@@ -86,7 +86,7 @@ impl Budget {
 #[derive(Debug)]
 pub(crate) struct Received {
     pub(crate) bytes: Bytes,
-    /// Dropped when the message has been handled, or has left its queue for the node.
+    /// The reservation in the peer's byte budget. Dropped when the message has been handled, or has left the queue to the node.
     pub(crate) reserved: OwnedSemaphorePermit,
 }
 
@@ -110,7 +110,7 @@ pub(crate) async fn first_byte(stream: &mut (impl AsyncRead + Unpin)) -> Result<
     Ok(Some(byte[0]))
 }
 
-/// Like `read`, for a frame whose first byte has been read.
+/// Like `read`, for a frame whose `first` byte has already been read.
 pub(crate) async fn read_after(
     first: u8,
     stream: &mut (impl AsyncRead + Unpin),

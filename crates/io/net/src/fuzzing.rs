@@ -1,10 +1,10 @@
-//! Access to the private framing for the fuzz targets. Only the feature `fuzzing` builds it.
+//! Exposes the private framing code to the fuzz targets. Only built with the `fuzzing` feature.
 
 use futures::executor::block_on;
 
 use crate::frame::{self, Budget, read};
 
-/// Reads one frame, writes it and reads it again.
+/// Parses a frame from `bytes`, and asserts that it survives a write and read round trip.
 pub fn frame(mut bytes: &[u8], limit: usize) {
     let budget = Budget::new(limit.max(1 << 16));
     let Ok(received) = block_on(read(&mut bytes, limit, &budget)) else { return };

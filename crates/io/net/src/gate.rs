@@ -1,7 +1,7 @@
-//! Allows connections only with the cluster's peers and the guests of subprotocols, from visitors, and to configured relays
-//! (docs/protocol/wire.md 2.2).
+//! The connection gate (docs/protocol/wire.md 2.2). It allows connections with the cluster's peers and with subprotocol guests, inbound
+//! connections from admitted visitors, and outbound connections to configured relays.
 //!
-//! The check runs when the security handshake has proved the peer's identity.
+//! The check runs after the security handshake has authenticated the peer.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::visitors::Visitors;
 
-/// The reason a connection was refused.
+/// The error for a connection that is denied because this peer ID is not allowed.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("{0} is not a peer of this cluster")]
 pub(crate) struct UnknownPeer(pub(crate) PeerId);
@@ -28,7 +28,7 @@ pub(crate) struct UnknownPeer(pub(crate) PeerId);
 pub(crate) struct Behaviour {
     allowed: BTreeSet<PeerId>,
     pub(crate) visitors: Visitors,
-    /// Relays that this node may dial. They have no reason to dial it.
+    /// Relays that this node may dial. They are not allowed to dial in, and have no reason to.
     relays: BTreeSet<PeerId>,
 }
 
@@ -102,7 +102,8 @@ impl NetworkBehaviour for Behaviour {
     }
 }
 
-/// The address to count a connection under. One machine may own a whole /64 network of IPv6, so these count as one.
+/// Returns the IP address under which a connection is counted for limits. IPv6 addresses are truncated to their /64 prefix, because one
+/// machine may own all of it.
 pub(crate) fn ip(part: Protocol<'_>) -> Option<IpAddr> {
     match part {
         Protocol::Ip4(ip) => Some(ip.into()),

@@ -1,7 +1,7 @@
-//! Bounds the inbound connections that have not proved an identity yet, in a way that lets no stranger keep a peer out.
+//! Limits the number of unauthenticated inbound connections, without letting an outsider lock out a peer.
 //!
-//! A new connection is never refused, since nothing shows yet whether it is a peer's. When there are too many, an older one is dropped:
-//! of strangers before those from a peer's address, and of the source that has the most.
+//! A new connection is never refused, because it may turn out to be a peer's. Instead, an older handshake is evicted when there are too
+//! many. Unknown addresses are evicted before peers' addresses, starting with the source that has the most handshakes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -24,24 +24,24 @@ use tokio::time::Instant;
 use crate::gate::ip;
 use crate::limits::Limits;
 
-/// How many addresses are remembered at which a peer has proved its identity.
+/// How many addresses to remember per peer, out of those from which it has authenticated.
 const PROVED_ADDRESSES: usize = 4;
 
-/// The pause between two warnings about dropped handshakes.
+/// Minimum interval between warnings about dropped handshakes.
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 type Connection = (PeerId, StreamMuxerBox);
 
-/// Where a connection comes from.
+/// The origin of an inbound connection, by which pending handshakes are grouped and limited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Source {
-    /// An IPv4 address or an IPv6 /48 network, which one home may own as a whole.
+    /// An unknown IPv4 address or IPv6 /48 network. One home may own a whole /48.
     Stranger(IpAddr),
-    /// QUIC or a relay. The sender's address or identity is only claimed, and costs a stranger nothing, so they all count as one.
+    /// An unknown sender over QUIC or a relay. Its address or identity is unverified and free to forge, so all such senders count as one.
     Unproved { is_relayed: bool },
-    /// An IPv4 address or an IPv6 /64 network of a peer. A forged QUIC packet must not displace a connection over TCP.
+    /// A peer's IPv4 address or IPv6 /64 network. QUIC is counted separately, so that a forged packet cannot evict a TCP connection.
     PeersAddress { address: IpAddr, is_quic: bool },
-    /// A relay has named this peer as the sender.
+    /// A relayed connection that comes from this peer, according to the relay.
     PeersCircuit(PeerId),
 }
 
@@ -59,7 +59,7 @@ struct Table {
     most: usize,
     most_per_source: usize,
     peers: BTreeMap<PeerId, Addresses>,
-    /// By the order of arrival.
+    /// The pending handshakes, keyed by order of arrival.
     pending: BTreeMap<u64, (Source, AbortHandle)>,
     next: u64,
     dropped: Counter,
@@ -68,11 +68,11 @@ struct Table {
 
 struct Addresses {
     configured: Vec<IpAddr>,
-    /// The latest first.
+    /// The addresses from which the peer has authenticated, most recent first.
     proved: VecDeque<IpAddr>,
 }
 
-/// A place in the table, for as long as its handshake runs.
+/// A guard for a pending handshake's entry in the table. Dropping it removes the entry.
 struct Place(Handshakes, u64);
 
 impl Drop for Place {
@@ -82,7 +82,7 @@ impl Drop for Place {
 }
 
 impl Handshakes {
-    /// `peers` has the configured addresses of each peer.
+    /// Creates an empty handshake table. `peers` lists each peer's configured addresses.
     pub(crate) fn new<'a>(
         peers: impl Iterator<Item = (PeerId, &'a [Multiaddr])>,
         limits: &Limits,
@@ -108,7 +108,7 @@ impl Handshakes {
         })))
     }
 
-    /// Puts the inbound connections of a transport, whose output is secured, under these limits.
+    /// Wraps an authenticating transport, so that its inbound handshakes are subject to these limits.
     pub(crate) fn limit(&self, transport: Boxed<Connection>) -> Limited {
         Limited { transport, handshakes: self.clone() }
     }
@@ -126,7 +126,7 @@ impl Handshakes {
         Place(self.clone(), number)
     }
 
-    /// Remembers the address at which a peer has proved its identity.
+    /// Records an address from which a peer has authenticated.
     fn note_proved_address(&self, peer: &PeerId, remote: &Multiaddr) {
         let is_relayed = remote.iter().any(|part| part == Protocol::P2pCircuit);
         if is_relayed {
@@ -166,7 +166,7 @@ impl Table {
         }
     }
 
-    /// The handshake that has to make room for a new one from this source, if any.
+    /// Returns the pending handshake to evict for a new one from `newcomer`, or `None` if there is room.
     fn to_displace(&self, newcomer: Source) -> Option<u64> {
         // The oldest handshake of each source, and how many it has.
         let mut sources: BTreeMap<Source, (u64, usize)> = BTreeMap::new();

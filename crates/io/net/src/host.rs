@@ -1,4 +1,4 @@
-//! The network of a running cluster.
+//! A running cluster's host: starts the network tasks, and gives the node a handle for sending messages to its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub enum To {
     Peer(PeerIndex),
 }
 
-/// A running network. Clones share it; it ends with [`Host::shutdown`] or when the last clone is dropped.
+/// A handle to a cluster's running network. Clones share the network, which stops on [`Host::shutdown`] or when the last clone is dropped.
 #[derive(Clone)]
 pub struct Host(Arc<Shared>);
 
@@ -58,7 +58,7 @@ struct Shared {
     outboxes: BTreeMap<(PeerIndex, Class), Arc<Outbox>>,
     watermark_clients: BTreeMap<PeerIndex, WatermarkClient>,
     priorities: Arc<Exchange>,
-    /// To ask peers for their priorities.
+    /// The clients that request each peer's priorities.
     priority_clients: BTreeMap<PeerIndex, Requester>,
     connected: watch::Receiver<ConnectedPeers>,
     other_shares: watch::Receiver<OtherShares>,
@@ -76,15 +76,15 @@ impl Drop for Shared {
     }
 }
 
-/// Events in the channel between the queues and the node's loop.
+/// Capacity of the channel from the event queues to the node's loop.
 const EVENTS: usize = 16;
 
 impl Host {
-    /// Listens and connects to the peers. The receiver gets what happens.
+    /// Starts listening and dialling the peers. Returns the host and a receiver for its events.
     ///
     /// # Errors
-    /// When the peers, the key or the limits contradict each other, or an address cannot be listened on. A peer that
-    /// cannot be reached is not an error; it is dialled until it connects.
+    /// Fails if the peers, the key or the limits are inconsistent, or if listening on an address fails. An unreachable peer is not an
+    /// error; it is redialled until it connects.
     pub async fn start(
         mut config: Config,
         registry: &mut Registry,
@@ -156,21 +156,21 @@ impl Host {
         Ok((Host(Arc::new(shared)), node))
     }
 
-    /// Sends a consensus message until it expires. `message.message` must be signed, see [`wire::charon::sign`].
+    /// Queues a consensus message, which is retried until `expires`. `message.message` must be signed, see [`wire::charon::sign`].
     ///
-    /// A peer of the fast protocol gets the message's own value if `sends_value` is set, and no other. An old peer gets all values, or
-    /// nothing unless [`wire::charon::can_encode`] holds.
+    /// A fast-protocol peer gets only the message's own value, and only if `sends_value` is set. Any other peer gets all values, or no
+    /// message at all if [`wire::charon::can_encode`] is false.
     pub fn send_consensus(&self, to: To, message: &ConsensusMessage, sends_value: bool, expires: Instant) {
         let vote = Content::Vote { message: message.clone(), sends_value };
         self.send(Class::Consensus, self.recipients(to), vote, expires);
     }
 
-    /// Sends a message until it expires, to those of the recipients that speak the fast protocol.
+    /// Queues a message for those recipients that support the fast protocol. It is retried until `expires`.
     pub fn send_message(&self, to: To, message: &PeerMessage, expires: Instant) {
         self.send(Class::Consensus, self.recipients(to), Content::Message(message.clone()), expires);
     }
 
-    /// Sends our own partial signatures until they expire.
+    /// Queues this node's partial signatures for sending. They are retried until `expires`.
     pub fn send_partials(&self, to: To, set: &PartialSet, expires: Instant) {
         let partials = Content::Partials(set.clone(), Arc::clone(&self.0.codec));
         let reads = |peer: &PeerIndex| {
@@ -179,7 +179,7 @@ impl Host {
         self.send(Class::Partials, self.recipients(to).filter(reads), partials, expires);
     }
 
-    /// Sends complete registrations until they expire, to Phalanx nodes only.
+    /// Queues fully signed builder registrations, for Phalanx nodes only. They are retried until `expires`.
     pub fn send_registrations(
         &self,
         to: To,
@@ -193,10 +193,10 @@ impl Host {
         }
     }
 
-    /// Asks a peer what it has seen this node sign.
+    /// Queries a peer for what it has seen this node sign.
     ///
     /// # Errors
-    /// The peer does not speak the protocol, or does not answer.
+    /// The peer does not support the protocol, or does not respond.
     pub async fn query_watermarks(
         &self,
         peer: PeerIndex,
@@ -207,25 +207,24 @@ impl Host {
         query.await.unwrap_or(Err(WatermarkQueryError::Failed))
     }
 
-    /// Exchanges priorities with all peers, and returns what they have in common: what at least `minimum` nodes name, of those that
-    /// respond in time.
+    /// Exchanges priorities with all peers. Returns those listed by at least `minimum` of the nodes that respond in time.
     pub async fn common_priorities(&self, slot: Slot, minimum: usize, timeout: Duration) -> Option<Value> {
         let Shared { priorities, priority_clients, codec, shutdown, .. } = &*self.0;
         let exchange = priorities.with(priority_clients, codec, slot, timeout);
         codec.common(shutdown.run_until_cancelled(exchange).await?, minimum)
     }
 
-    /// Asks all connected peers for their information now instead of at the next interval.
+    /// Requests peer information from all connected peers now, instead of at the next interval.
     pub fn refresh_peer_info(&self) {
         self.0.refresh_peer_info.notify_waiters();
     }
 
-    /// Sets whether this node's peer information says that it can do its duties. At first it says no. `None` leaves the field out.
+    /// Sets whether this node reports to its peers that it can perform its duties. Initially false. `None` omits the field.
     pub fn set_able(&self, is_able: Option<bool>) {
         self.0.local_info.update(|info| info.is_able = is_able);
     }
 
-    /// Sets whether this node can sign the next duty. The peers learn of a change at once. At first it waits.
+    /// Sets whether this node can sign the next duty, and notifies the peers immediately of a change. Initially `Waits`.
     pub fn set_ability(&self, ability: wire::charon::Ability) {
         let previous = self.0.local_info.update(|info| info.ability.replace(ability));
         if previous != Some(ability) {
@@ -233,39 +232,40 @@ impl Host {
         }
     }
 
-    /// Sets whether this node tells its peers that it takes builders' blocks.
+    /// Sets whether this node reports to its peers that it accepts blocks from builders.
     pub fn set_takes_builders(&self, takes_builders: bool) {
         self.0.local_info.update(|info| info.builder_api = takes_builders);
         self.0.local_info.show(self.0.peer_map.name(self.0.peer_map.me), &self.0.metrics);
         self.0.priorities.set_takes_builders(takes_builders);
     }
 
-    /// Sets whether this node's peer information says that it has a backup of its key shares.
+    /// Sets whether this node reports to its peers that it has a backup of its key shares.
     pub fn set_backup(&self, has_backup: bool) {
         self.0.local_info.update(|info| info.has_backup = Some(has_backup));
     }
 
-    /// Sets whether this node's peer information says that its ledger has promised a last epoch.
+    /// Sets whether this node reports to its peers that its ledger has recorded a last epoch in which its key shares may sign.
     pub fn set_shares_expire(&self, has_promised: bool) {
         self.0.local_info.update(|info| info.has_promised = has_promised);
     }
 
-    /// Sets which of this node's parties are not known to be ready for Gloas, for its peer information.
+    /// Sets the bitmask, reported to peers, of this node's components that are not known to be ready for the Gloas fork.
     pub fn set_gloas_gaps(&self, bits: u32) {
         self.0.local_info.update(|info| info.gloas_gaps = bits);
     }
 
-    /// Sets the latest slot for which this node's missing signature is dismissed, for its peer information.
+    /// Sets the latest slot for which the operator has dismissed this node's missing signature. It is reported to peers.
     pub fn set_repaired_slot(&self, slot: Option<u64>) {
         self.0.local_info.update(|info| info.repaired_slot = slot);
     }
 
-    /// Sets the hash of the lock to which this node waits to switch, for its peer information.
+    /// Sets the hash of the lock that this node is waiting to switch to. It is reported to peers.
     pub fn set_next_lock(&self, hash: Option<[u8; 32]>) {
         self.0.local_info.update(|info| info.next_lock_hash = Some(hash.map(Vec::from).unwrap_or_default()));
     }
 
-    /// Sets, for its peer information, the node on which each peer depends that this node reaches only through one.
+    /// Sets the nodes that this node depends on as relays, with one entry for each peer that is reachable through only one other node. The
+    /// list is reported to peers.
     pub fn set_sole_relays(&self, relays: impl Iterator<Item = PeerIndex>) {
         self.0.local_info.update(|info| info.sole_relays = relays.map(|relay| relay.0).collect());
     }
@@ -280,37 +280,37 @@ impl Host {
         self.0.connected.borrow().keys().copied().collect()
     }
 
-    /// The other key shares that peers have announced. That is each peer's own word.
+    /// Returns a watch on the peers that have announced different key shares. Their claims are not verified.
     pub fn other_shares(&self) -> watch::Receiver<OtherShares> {
         self.0.other_shares.clone()
     }
 
-    /// Lets other hosts use this one's connections, each in a [`Subprotocol`](crate::Subprotocol).
+    /// Returns a handle that lets other hosts share this host's connections, each in a [`Subprotocol`](crate::Subprotocol).
     pub fn carrier(&self) -> Carrier {
         self.0.carrier.clone()
     }
 
-    /// What has been measured of each other node, in the operators' order.
+    /// Returns the ping and clock measurements of every other node, in operator order.
     pub fn peer_readings(&self) -> Vec<PeerReading> {
         self.0.peer_map.others().map(|peer| self.0.metrics.read(self.peer_name(peer))).collect()
     }
 
-    /// The addresses that are listened on, with the real ports.
+    /// Returns the listen addresses, with the ports that were actually bound.
     pub fn listening(&self) -> &[Multiaddr] {
         &self.0.carrier.listening
     }
 
-    /// The name of a peer in metrics. Empty for a position outside the cluster.
+    /// Returns a peer's name for metrics. Empty if the cluster has no such index.
     pub fn peer_name(&self, peer: PeerIndex) -> &str {
         self.0.peer_map.name(peer)
     }
 
-    /// What the log calls a peer: its operator's number, its nickname and its name in metrics.
+    /// Returns a peer's label for the log: its operator number, its nickname and its name in metrics.
     pub fn operator(&self, peer: PeerIndex) -> String {
         self.0.peer_map.operator(peer)
     }
 
-    /// What the log calls the peer with this libp2p identity in base58, if it is of the cluster.
+    /// Returns the log label of the peer with this base58 libp2p peer ID, or `None` if it is not in the cluster.
     pub fn name_of_identity(&self, identity: &str) -> Option<String> {
         Some(self.operator(self.0.peer_map.index(&identity.parse().ok()?)?))
     }
@@ -347,7 +347,7 @@ fn codec(config: &mut Config) -> Arc<Codec> {
     Arc::new(Codec::new(keys, Arc::clone(&config.spec)).with_validators(validators))
 }
 
-/// What the tasks that serve peers share.
+/// The state shared by the host's network tasks.
 struct TaskContext {
     peer_map: Arc<PeerMap>,
     codec: Arc<Codec>,
@@ -375,7 +375,7 @@ impl TaskContext {
         MessageReceiver::new(decoder, self.limits, self.local_info.clone(), Arc::clone(&self.priorities))
     }
 
-    /// Starts the tasks that send to each peer, and returns the queues that they empty.
+    /// Spawns the sending tasks for each peer, and returns the outboxes that they drain.
     fn start(&self, tasks: &TaskTracker) -> BTreeMap<(PeerIndex, Class), Arc<Outbox>> {
         let mut outboxes = BTreeMap::new();
         for peer in self.peer_map.others() {

@@ -1,12 +1,11 @@
-//! The network in which operators join a new cluster: they ask the first operator's node, which answers
-//! (docs/protocol/joining.md).
+//! Networking for joining a new cluster: invitees send queries to the creator's node, which responds (docs/protocol/joining.md).
 //!
-//! Nobody knows the others' nodes yet. The peers are the keys of invitations, so a connection proves that the peer has an
-//! invitation, and to the peer that it has found the node that invited it.
+//! The operators do not know each other's node keys yet, so the invitations' keys serve as peer identities. A connection thus proves to the
+//! creator that the peer has an invitation, and to the peer that it has reached the node that invited it.
 //!
-//! In a [`Subprotocol`](crate::Subprotocol), the same host carries the questions and answers of running nodes.
+//! In a [`Subprotocol`](crate::Subprotocol), the same host carries queries and responses between running nodes.
 //!
-//! **Never here:** what is asked and answered (`setup`).
+//! **Never here:** the content of queries and responses (`setup`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,30 +34,31 @@ use crate::streams::{self, Control, Inbound};
 
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/joining/1");
 
-/// A question has a node record and some addresses. The addresses of 65,536 validators take half of an answer.
+/// The size limits for joining. A query holds a node record and a few addresses. The addresses for 65,536 validators fill half of a
+/// response.
 const JOINING: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 16 << 20 };
-/// The largest questions of one peer that are read at once.
+/// How many maximum-size queries from one peer can be read concurrently.
 const PARALLEL: usize = 8;
-/// How long a question and its answer may take.
+/// Timeout for a query and its response.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Questions of one peer in the long run, and at once.
+/// The rate limit and burst for one peer's queries.
 const PER_SECOND: u32 = 5;
 const BURST: u32 = 20;
-/// Questions that wait for the node.
+/// Maximum number of queries waiting for the node to handle them.
 const MAX_QUEUED_QUERIES: usize = 64;
-/// The longest pause before a disconnected peer is dialled again. Short, because operators wait.
+/// Maximum backoff before redialling a disconnected peer. It is short because the operators are waiting.
 const REDIAL_CAP: Duration = Duration::from_secs(1);
 
-/// The sizes beyond which a host refuses to read.
+/// The maximum sizes of the queries and responses that a host reads.
 #[derive(Clone, Copy, Debug)]
 pub struct QueryLimits {
-    /// The largest question of a peer.
+    /// Maximum size of a query from a peer.
     pub query_bytes: usize,
-    /// The largest answer of a peer.
+    /// Maximum size of a response from a peer.
     pub response_bytes: usize,
 }
 
-/// A running host. It ends with [`Host::shutdown`] or when it is dropped.
+/// A running host that sends and receives queries. It stops on [`Host::shutdown`] or when dropped.
 pub struct Host {
     peer_map: Arc<PeerMap>,
     control: Control,
@@ -70,30 +70,30 @@ pub struct Host {
     shutdown: CancellationToken,
 }
 
-/// A question of a peer.
+/// A query received from a peer, which is waiting for the response.
 #[derive(Debug)]
 pub struct Query {
-    /// The peer, which the connection has authenticated.
+    /// The sender, as authenticated by the connection.
     pub from: PeerIndex,
-    /// The question.
+    /// The query's payload.
     pub bytes: Bytes,
     response: oneshot::Sender<Vec<u8>>,
 }
 
 impl Query {
-    /// Answers it. Does nothing if the peer has gone.
+    /// Sends the response to this query. Does nothing if the peer is gone.
     pub fn respond(self, response: Vec<u8>) {
         let _ = self.response.send(response);
     }
 }
 
-/// Why a question was not answered.
+/// The reason why a query got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
-    /// No connection was made yet.
+    /// No connection has been established yet.
     #[error("the node is unreachable")]
     Unreachable,
-    /// The node ends the connection at once, has not opened the subprotocol, or gives no answer.
+    /// The peer closed the connection immediately, has not opened the subprotocol, or did not respond.
     #[error("the remote node rejected this node")]
     Refused,
 }
@@ -105,7 +105,7 @@ impl Drop for Host {
 }
 
 impl Host {
-    /// Listens, and connects to the peers whose addresses are known. The receiver gets their questions.
+    /// Starts listening, and dials the peers whose addresses are known. Returns the host and a receiver for their queries.
     ///
     /// # Errors
     /// As [`ceremony::Host::start`](crate::ceremony::Host::start).
@@ -113,7 +113,7 @@ impl Host {
         Host::start_with(config, JOINING).await
     }
 
-    /// Like [`Host::start`], for questions and answers of other sizes.
+    /// Like [`Host::start`], but with custom size limits for queries and responses.
     ///
     /// # Errors
     /// As [`Host::start`].
@@ -124,7 +124,7 @@ impl Host {
         Host::start_for(Purpose::Joining, config, limits).await
     }
 
-    /// A host that only asks, in a subprotocol of nodes that [admit it as a visitor](crate::Carrier::admit_visitor).
+    /// Starts a host that only sends queries, over a subprotocol of nodes that [admit it as a visitor](crate::Carrier::admit_visitor).
     ///
     /// # Errors
     /// As [`Host::start`].
@@ -167,17 +167,17 @@ impl Host {
         ))
     }
 
-    /// The addresses that are listened on, with the real ports.
+    /// Returns the listen addresses, with the ports that were actually bound.
     pub fn listening(&self) -> &[Multiaddr] {
         &self.listening
     }
 
-    /// The peers that are connected now. In a subprotocol, they may not have opened it yet.
+    /// Returns the currently connected peers. If the host uses a subprotocol, they may not have opened it yet.
     pub fn connected(&self) -> BTreeSet<PeerIndex> {
         self.connected.borrow().keys().copied().collect()
     }
 
-    /// Waits until the peer is connected in another session than `known`, and returns that session.
+    /// Waits until the peer is connected with a session number other than `known`, and returns that number.
     pub async fn session(&self, peer: PeerIndex, known: Option<u64>) -> u64 {
         let new = |sessions: &ConnectedPeers| {
             sessions.get(&peer).copied().filter(|session| Some(*session) != known)
@@ -196,10 +196,10 @@ impl Host {
         }
     }
 
-    /// Asks a peer.
+    /// Sends a query to a peer and returns the response.
     ///
     /// # Errors
-    /// It did not answer. The caller may ask again after a pause.
+    /// The peer did not respond. The caller may retry after a delay.
     pub async fn query(&self, peer: PeerIndex, query: &[u8]) -> Result<Bytes, QueryError> {
         let response = timeout(TIMEOUT, self.try_query(peer, query)).await;
         match response {
@@ -218,19 +218,19 @@ impl Host {
         Some(response.inspect_err(|error| tracing::debug!(%error, "No response")).ok()?.bytes)
     }
 
-    /// Closes its subprotocol, or all connections and the ports.
+    /// Shuts the host down. Closes its subprotocol if it shares another host's connections, and otherwise all connections and ports.
     pub async fn shutdown(self) {
         self.shutdown.cancel();
         self.tasks.wait().await;
     }
 }
 
-/// Room for so many frames of this size.
+/// Returns a byte budget with room for `frames` frames of `bytes` bytes each.
 fn budget(bytes: usize, frames: usize) -> Budget {
     Budget::new(frames * bytes.max(1).next_multiple_of(BUDGET_UNIT))
 }
 
-/// Remembers that there was a connection to any peer. A node that refuses this one closes it at once.
+/// Sets `was_connected` once any peer connects. The flag persists, because a node that rejects us closes the connection immediately.
 async fn track_connections(
     mut connected: watch::Receiver<ConnectedPeers>,
     was_connected: Arc<AtomicBool>,

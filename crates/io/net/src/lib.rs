@@ -1,4 +1,4 @@
-//! The network between the nodes of a cluster, over libp2p.
+//! The libp2p network between the nodes of a cluster.
 //!
 //! ```text
 //!   node ── votes, messages, partials ──────► Outbox per (peer, class) ──► PeerSender ──┐
@@ -10,15 +10,15 @@
 //!                 Driver: redial, ping, relays, connected peers ─► swarm: gate, identify, TCP, QUIC, relayed
 //! ```
 //!
-//! A key ceremony has its own host on the same connections: [`ceremony`]. So has the set-up of a new cluster: [`joining`].
+//! The key ceremony ([`ceremony`]) and the setup of a new cluster ([`joining`]) have their own hosts, built on the same connection layer.
 //! In a [`Subprotocol`], both use the connections of a running node.
 //!
-//! **Never here:** the encodings of messages (`wire`), what a message means for a duty (`duty`), the rules of consensus (`qbft`),
-//! the verification of partial signatures (`bls`), cluster files (`cluster`).
+//! **Never here:** message encodings (`wire`), what a message means for a duty (`duty`), consensus rules (`qbft`), partial signature
+//! verification (`bls`), cluster files (`cluster`).
 //!
-//! **Terms.** A [`Class`] of messages is a protocol with its own queues. A *slot* is one of the streams that a peer may
-//! have open to this node. A *dialect* is the encoding that a peer reads on its present connection: Charon's, or that of the fast protocol.
-//! A [`PeerFault`] is what a peer did wrong; it is reported to the node, never returned as an error.
+//! **Glossary.** A message [`Class`] is a protocol with its own queues. A *slot* is one of the streams that a peer may have open to this
+//! node. A peer's *encoding* is the wire format of its current connection: Charon's, or the fast protocol's. A [`PeerFault`] is a peer's
+//! protocol violation; it is reported to the node, never returned as an error.
 //!
 //! **Read next:** [`Host`], then `receive.rs`, `mesh.rs` and `streams.rs`.
 

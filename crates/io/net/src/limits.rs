@@ -1,29 +1,30 @@
-//! Every limit of the network in one place.
+//! The network's configurable limits and timeouts, with their defaults.
 
 use std::time::Duration;
 
 use crate::error::Error;
 
-/// Limits of size, number and time.
+/// The network's limits on sizes, counts and durations.
 ///
-/// Most limits are per peer, so a peer that floods or stalls this node only harms itself. What one peer sends occupies at most
-/// `unread_per_peer` and `bytes_per_peer`, which are 64 MiB together, however many connections it has.
+/// Most limits are per peer, so a peer that floods or stalls this node only harms itself. One peer's data occupies at most
+/// `unread_per_peer` plus `bytes_per_peer`, 64 MiB in total, however many connections it has.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Connections of one peer. When another one is made, the oldest is closed. As many again may still be closing.
+    /// Maximum connections per peer. When another is established, the oldest is closed. The same number again may still be closing.
     pub connections_per_peer: usize,
-    /// Inbound connections of all addresses that are still in their handshake. Another one displaces an older one (`handshakes.rs`).
+    /// Maximum inbound connections that are still in their handshake, across all addresses. A new one evicts an older one
+    /// (`handshakes.rs`).
     pub pending_connections: u32,
-    /// How many of these may come from one IPv4 address or IPv6 network. Nodes behind one router, or on one machine,
-    /// share the limit.
+    /// Maximum pending handshakes from one IPv4 address or IPv6 network. Nodes behind the same router, or on the same machine, share the
+    /// limit.
     pub pending_per_source: usize,
-    /// Inbound streams per connection that are negotiating or waiting for a slot.
+    /// Maximum inbound streams per connection that are negotiating a protocol, or waiting because of `streams_per_peer`.
     pub negotiating_streams: usize,
-    /// Inbound streams of one peer that are being read or verified.
+    /// Maximum inbound streams per peer that are being read or verified.
     pub streams_per_peer: usize,
-    /// Bytes of inbound frames of one peer that are being read or verified, or wait for the node. At least the largest frame.
+    /// Maximum bytes per peer in inbound frames that are being read, being verified, or queued for the node. Must exceed the largest frame.
     pub bytes_per_peer: usize,
-    /// Bytes that one peer has sent on all its connections and nobody has read yet. Beyond them, the stream that holds most is reset.
+    /// Maximum unread bytes per peer, across all its connections. Above this limit, the stream that buffers the most is reset.
     pub unread_per_peer: usize,
     /// The largest consensus frame, in bytes (docs/protocol/wire.md 2.4).
     pub consensus_frame: usize,
@@ -33,55 +34,54 @@ pub struct Limits {
     pub peer_info_frame: usize,
     /// The largest message of the rollback check, in bytes. It has about 70 bytes per validator.
     pub watermark_frame: usize,
-    /// The largest frame of a key ceremony, in bytes: a thousand validators of ten operators take half a million.
+    /// The largest key ceremony frame, in bytes. A thousand validators with ten operators need about 500 kB.
     pub ceremony_frame: usize,
     /// How long an inbound stream may take, from its opening to its last byte.
     pub receive_deadline: Duration,
-    /// How long sending one message may take, with its stream's opening and closing.
+    /// Timeout for sending one message, including opening and closing its stream.
     pub send_deadline: Duration,
     /// Queued messages per peer and message class. When the queue is full, the message that expires first is dropped.
     /// The limit is high because validator clients may send each selection and each exit of a large cluster separately.
     pub outbox_messages: usize,
-    /// Bytes of queued messages per peer and message class, counted with all values that they name. When the queue is full, the message
-    /// that expires first is dropped.
+    /// Maximum queued bytes per peer and message class, including all consensus values that the messages refer to. When the queue is full,
+    /// the message that expires first is dropped.
     pub outbox_bytes: usize,
     /// Messages sent in parallel per peer and message class.
     pub parallel_sends: usize,
-    /// Messages per second of one peer and class that are handled in the long run; 64 KiB count as one more.
+    /// The sustained rate limit per peer and message class. Every 64 KiB counts as an extra message.
     pub messages_per_second: u32,
-    /// Messages of one peer and class that are handled at once before the rate applies.
+    /// How many messages per peer and class are handled in a burst before the rate limit applies.
     pub burst: u32,
-    /// Decoded messages that wait for the node, per peer and message class. While the queue is full, the peer has to
-    /// wait.
+    /// Maximum decoded messages queued for the node, per peer and message class. A full queue applies backpressure to the peer.
     pub inbox_messages: usize,
-    /// The pause before the first redial; it doubles with each failure.
+    /// The backoff before the first redial. It doubles with each failure.
     pub redial_first: Duration,
-    /// The longest pause between redials.
+    /// The maximum backoff between redials.
     pub redial_cap: Duration,
-    /// For this long after its start, the host of a cluster dials with short pauses. At a handover all nodes restart at
-    /// about the same time, and must find each other before the next duty.
+    /// For this long after startup, a cluster's host redials at short intervals. When the cluster switches to a new lock, all nodes restart
+    /// at about the same time, and must find each other before the next duty.
     pub eager_start: Duration,
-    /// If a peer connects again while its other connections are older than this, it has restarted: otherwise it would
-    /// not have dialled. Younger connections come from both sides dialling at the same time.
-    /// After a connection that ended sooner than this, the pause before the next redial goes on growing.
+    /// The window in which a peer's connections count as one session, because both sides may have dialled at the same time. A peer that
+    /// connects again later must have restarted, or it would not have dialled. A connection that lasts less than this does not reset the
+    /// redial backoff.
     pub same_session: Duration,
-    /// How long one dial may take, with the security handshake.
+    /// Timeout for one dial, including the security handshake.
     pub dial_deadline: Duration,
-    /// How long a circuit through a relay stays open beside a direct connection that replaces it.
+    /// How long a relayed connection stays open after a direct connection has replaced it.
     pub circuit_overlap: Duration,
-    /// After this time a circuit through a relay is replaced by a new one. Relays usually end them after an hour.
+    /// The age at which a relayed connection is replaced by a new one. Relays usually close them after an hour.
     pub circuit_renewal: Duration,
-    /// The pause between pings on a connection.
+    /// The interval between pings on a connection.
     pub ping_interval: Duration,
-    /// The same while the peer's own messages show that it is alive. These pings keep NAT mappings open and measure the round trip.
+    /// The ping interval while the peer's messages already show that it is alive. These pings keep NAT mappings open and measure latency.
     pub quiet_ping_interval: Duration,
     /// How long a ping may take.
     pub ping_timeout: Duration,
-    /// How late the answer to a ping may be before messages take another connection of the peer, if it has one.
+    /// How overdue a ping response may be before messages move to another connection to the peer, if there is one.
     pub ping_lateness: Duration,
-    /// Failed pings in a row after which a connection is closed. The first one is not counted.
+    /// The number of consecutive failed pings, not counting the first, after which a connection is closed.
     pub ping_failures: u32,
-    /// The pause between requests for peer information (docs/protocol/wire.md 2.5).
+    /// The interval between requests for peer information (docs/protocol/wire.md 2.5).
     pub peer_info_interval: Duration,
     /// Dial addresses kept per peer.
     pub addresses_per_peer: usize,

@@ -1,7 +1,7 @@
-//! The sockets on which a host listens.
+//! Opens a host's listening sockets.
 //!
-//! A home may be reachable only over IPv6, or only over UDP, and its operator cannot be expected to know that. So a TCP address also
-//! opens QUIC on the same port, and an address for all interfaces opens both IP versions. A host works without these extras.
+//! A home network may be reachable only over IPv6, or only over UDP, and its operator cannot be expected to know that. So a TCP address
+//! also opens QUIC on the same port, and a wildcard address opens both IP versions. These extra listeners are optional.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
@@ -14,15 +14,15 @@ use libp2p::{Multiaddr, Swarm};
 use crate::address::{Transport, socket_of};
 use crate::error::Error;
 
-/// What a host has opened.
+/// What is left to handle after a host has opened its listeners.
 pub(crate) struct Opened<E> {
-    /// Events on the first listeners while the last ones were being opened.
+    /// Swarm events that arrived while the remaining listeners were still being opened.
     pub(crate) early: Vec<SwarmEvent<E>>,
-    /// Extras whose port was in use.
+    /// The optional extra listen addresses whose port was in use.
     pub(crate) busy: Vec<Multiaddr>,
 }
 
-/// Listens on these addresses, and on those of their extras that this machine can have.
+/// Listens on `addresses`, and on whichever of their QUIC and dual-stack variants this machine supports.
 pub(crate) async fn listen<B: NetworkBehaviour>(
     swarm: &mut Swarm<B>,
     addresses: &[Multiaddr],
@@ -61,7 +61,8 @@ pub(crate) async fn listen<B: NetworkBehaviour>(
     Ok(Opened { early, busy })
 }
 
-/// What is opened beside the configured addresses. An IP version with a transport that the operator has configured gets no extra.
+/// Returns the QUIC and dual-stack variants of the configured listen addresses. Skips any combination of IP version and transport that the
+/// operator has already configured.
 pub(crate) fn extras(configured: &[Multiaddr]) -> Vec<Multiaddr> {
     let configured: Vec<(Transport, SocketAddr)> = configured.iter().filter_map(socket_of).collect();
     let mut extras = Vec::new();
@@ -89,8 +90,8 @@ pub(crate) fn extras(configured: &[Multiaddr]) -> Vec<Multiaddr> {
     extras
 }
 
-/// Checks that no other program uses the port. The transport's TCP sockets share ports, so a second node on the same port
-/// would start, but receive nothing.
+/// Checks that no other program uses the port. The transport's TCP sockets allow port reuse, so a second node on the same port would start,
+/// but receive nothing.
 pub(crate) fn try_port(address: &Multiaddr) -> io::Result<()> {
     match socket_of(address).filter(|(_, socket)| socket.port() != 0) {
         Some((Transport::Tcp, socket)) => TcpListener::bind(socket).map(drop),

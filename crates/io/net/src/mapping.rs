@@ -1,7 +1,7 @@
-//! Asks the home's router to pass the node's port on to this machine (docs/operate/network.md).
+//! Port mapping: requests that the home router forward the node's port to this machine (docs/operate/network.md).
 //!
-//! Only the gateway of this machine's traffic is asked, and nothing that it answers leads to another host. The work has a thread of its own, so a slow
-//! router delays no duty, and one mapping outlasts all hosts of a set-up.
+//! Requests go only to this machine's gateway, and no response can redirect them to another host. The work runs on its own thread, so a
+//! slow router delays no duty, and one mapping outlives all the hosts that are started during setup.
 
 mod gateway;
 mod mapper;
@@ -25,36 +25,36 @@ use crate::address::{Transport, socket_of};
 use crate::containment::contained;
 use crate::listeners::{extras, try_port};
 
-/// How long all requests of one attempt may take.
+/// Timeout for one mapping attempt, including all its requests.
 const ATTEMPT: Duration = Duration::from_secs(45);
-/// How long a set-up waits for the router without a word, and how long the end of the program waits for the removal.
+/// How long setup waits for the router before showing a message, and how long shutdown waits for the mapping's removal.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the router has made of the request.
+/// The result of requesting a port mapping from the router.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Mapping {
-    /// No router was asked, or none has answered.
+    /// No request was sent, or no router responded.
     #[default]
     None,
     /// The node can be reached at the router's public address.
     Open {
-        /// That address.
+        /// The router's public IP address.
         ip: Ipv4Addr,
-        /// The outer port for TCP.
+        /// The external TCP port.
         tcp: u16,
-        /// The outer port for QUIC.
+        /// The external UDP port for QUIC, if one is mapped.
         udp: Option<u16>,
     },
-    /// The router's outer address is a private one: the provider, or a second router, translates it again.
+    /// The router's external address is private, so the ISP or a second router adds another layer of NAT.
     Translated(Ipv4Addr),
-    /// The router names no outer address. Many do so in place of naming a private one.
+    /// The router reported no external address. Many routers do this instead of reporting a private one.
     NoAddress,
-    /// The router does not open the port, for this reason.
+    /// The router refused to map the port, for the given reason.
     Refused(String),
 }
 
 impl Mapping {
-    /// The addresses that the mapping gives this node.
+    /// Returns the public addresses at which the mapping makes this node reachable.
     pub(crate) fn addresses(&self) -> Vec<Multiaddr> {
         let Mapping::Open { ip, tcp, udp } = *self else { return Vec::new() };
         let quic = udp.map(|port| Transport::Quic.address((ip, port).into()));
@@ -85,18 +85,18 @@ impl Mapping {
     }
 }
 
-/// Keeps the node's port mapped. Dropping it removes the mapping, and waits a moment for that.
+/// Keeps the node's port mapped on the router. Dropping it removes the mapping, and blocks briefly until that is done.
 pub struct PortMapping {
     state: watch::Receiver<Mapping>,
-    /// Tells the thread whether to remove the mapping.
+    /// Stops the mapping thread. Sending `true` also removes the mapping.
     stop: Option<oneshot::Sender<bool>>,
     /// Gets a message after each attempt, and closes when the thread ends.
     progress: mpsc::Receiver<()>,
 }
 
 impl PortMapping {
-    /// Maps the port that a host will open for these addresses. Call it before that host starts: a UDP port that is in use belongs to
-    /// another program. With only loopback addresses, or none, it sends nothing.
+    /// Starts mapping the port that a host will open for these addresses. Call it before that host starts, because a UDP port that is in
+    /// use is assumed to belong to another program. Sends nothing if there are only loopback addresses, or none.
     pub fn start(listen: &[Multiaddr]) -> PortMapping {
         let all =
             listen.iter().cloned().chain(extras(listen).into_iter().filter(|extra| try_port(extra).is_ok()));
@@ -137,7 +137,8 @@ impl PortMapping {
         PortMapping { state, stop: Some(stop), progress }
     }
 
-    /// Blocks until the first attempt is over. That takes three seconds without a router. After each such time it asks `keeps_waiting`.
+    /// Blocks until the first mapping attempt ends, which takes three seconds if there is no router. Calls `keeps_waiting` every three
+    /// seconds, and returns early if the result is false.
     pub fn first_response(&self, mut keeps_waiting: impl FnMut() -> bool) -> Mapping {
         while self.progress.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
             if !keeps_waiting() {
@@ -147,12 +148,12 @@ impl PortMapping {
         self.state.borrow().clone()
     }
 
-    /// Follows the router's answers.
+    /// Returns a receiver that tracks the current state of the mapping.
     pub fn watch(&self) -> watch::Receiver<Mapping> {
         self.state.clone()
     }
 
-    /// Leaves the mapping in place for the next run of this program, whose peers should find the port open at once.
+    /// Stops without removing the mapping, so that peers find the port open as soon as this program runs again.
     pub fn leave(mut self) {
         self.stop.take().map(|stop| stop.send(false));
     }

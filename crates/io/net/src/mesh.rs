@@ -1,4 +1,4 @@
-//! The connections to all peers. The hosts of running clusters and of key ceremonies both use this module.
+//! The connection layer, which keeps a host connected to all its peers. Both cluster hosts and ceremony hosts use it.
 
 mod announcing;
 mod batched;
@@ -38,7 +38,7 @@ use crate::relay::Queries;
 use crate::streams::{self, Control, Inbound};
 use crate::subprotocol::{Carrier, Opening};
 
-/// A host's access to its connections.
+/// A host's handles to the connection layer: streams, connected peers and dial requests.
 pub(crate) struct Mesh {
     pub(crate) peer_map: Arc<PeerMap>,
     /// Opens streams.
@@ -46,24 +46,24 @@ pub(crate) struct Mesh {
     /// Streams that peers open.
     pub(crate) inbound: mpsc::Receiver<Inbound>,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Requests to dial a peer soon. In a carried subprotocol they are ignored: its peers are dialled when it opens.
+    /// Requests to dial a peer soon. Ignored for a subprotocol on another host's connections, whose peers are dialled when it opens.
     pub(crate) dial_requests: mpsc::Sender<PeerIndex>,
     /// Peers whose address led to another program of the same operator.
     pub(crate) other_programs: mpsc::Receiver<PeerIndex>,
-    /// Peers that have announced other key shares since they last connected with the same.
+    /// Peers that have announced different key shares since they last connected with matching ones.
     pub(crate) other_shares: watch::Receiver<OtherShares>,
-    /// The addresses that are listened on, with their real ports.
+    /// The listen addresses, with the ports that were actually bound.
     pub(crate) listening: Vec<Multiaddr>,
     /// Opens subprotocols on the same connections.
     pub(crate) carrier: Carrier,
 }
 
-/// Pending requests to the driver. More of them add no information, or wait.
+/// Capacity of the channels to and from the driver. Further messages are either redundant or wait for room.
 const REQUESTS: usize = 16;
 
-/// Keeps connections to all peers until the shutdown: its own, or those of the carrier of its subprotocol.
+/// Keeps all peers connected until shutdown, either with a new swarm or over the connections of the subprotocol's carrier.
 ///
-/// A future is compiled in each crate that polls it. With the box, libp2p's swarm is compiled only here.
+/// The future is boxed so that libp2p's swarm is compiled only here, and not in every crate that polls it.
 #[inline(never)]
 pub(crate) fn start<'a>(
     host: &'a HostConfig,

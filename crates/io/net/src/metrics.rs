@@ -1,4 +1,4 @@
-//! Metrics of the network, under the names that operators' dashboards use.
+//! Network metrics, under the names that operators' dashboards use.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -94,18 +94,18 @@ pub(crate) struct Client {
     pub(crate) dv_client: String,
 }
 
-/// What has been measured of a peer.
+/// A snapshot of one peer's ping, clock and liveness measurements.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PeerReading {
     /// Whether the peer is connected and the latest ping succeeded.
     pub responds_to_pings: bool,
     /// The peer's clock minus this node's; 0 while that is unknown.
     pub clock_offset_s: f64,
-    /// The seconds that all successful pings took, and their number.
+    /// The total round-trip time of all successful pings in seconds, and their count.
     pub round_trips: (f64, u64),
     /// The round trip of the latest successful ping.
     pub last_round_trip: Option<Duration>,
-    /// How often a ping or a message has shown that the peer is alive. It grows about once a second while that is so.
+    /// How many times a ping or a message has shown that the peer is alive. It grows about once a second for a live peer.
     pub signs_of_life: u64,
 }
 
@@ -127,7 +127,7 @@ pub(crate) struct Metrics {
     /// The sums and counts of `ping_seconds`, since a histogram cannot be read. They are not registered.
     ping_totals: Family<Peer, (Counter<f64, AtomicU64>, Counter)>,
     pub(crate) ping_success: Family<Peer, Gauge>,
-    /// These two are not registered either.
+    /// The latest round-trip time per peer. Neither this metric nor `signs_of_life` is registered.
     last_ping_seconds: Family<Peer, Gauge<f64, AtomicU64>>,
     pub(crate) signs_of_life: Family<Peer, Counter>,
     pub(crate) send_seconds: SecondsByPeer<Sent>,
@@ -136,7 +136,7 @@ pub(crate) struct Metrics {
     pub(crate) peer_info: PeerInfoMetrics,
 }
 
-/// Metrics of peer information.
+/// Metrics derived from the peer information exchange, such as versions and clock offsets.
 #[derive(Clone, Default)]
 pub(crate) struct PeerInfoMetrics {
     pub(crate) builder: Family<Peer, Gauge>,
@@ -231,7 +231,7 @@ impl Metrics {
         }
     }
 
-    /// A peer responded to a ping.
+    /// Records a successful ping.
     pub(crate) fn pinged(&self, peer: &Peer, round_trip: Duration) {
         self.ping_success.get_or_create(peer).set(1);
         self.ping_seconds.get_or_create(peer).observe(round_trip.as_secs_f64());
@@ -255,7 +255,7 @@ impl Metrics {
         }
     }
 
-    /// A message was written to a peer.
+    /// Records a message that was sent to a peer.
     pub(crate) fn sent(&self, peer: &str, class: Class, bytes: usize, took: Duration) {
         let peer = peer.to_owned();
         let protocol = class.id();
@@ -265,13 +265,13 @@ impl Metrics {
         self.send_seconds.get_or_create(&sent).observe(took.as_secs_f64());
     }
 
-    /// A message was received.
+    /// Records a message that was received from a peer.
     pub(crate) fn received(&self, peer: &str, class: Class, bytes: usize) {
         let traffic = Traffic { peer: peer.to_owned(), protocol: class.id(), transport: "tcp" };
         self.received_bytes.get_or_create(&traffic).inc_by(bytes as u64);
     }
 
-    /// Messages were dropped before they were sent.
+    /// Counts messages that were dropped before they were sent.
     pub(crate) fn count_lost(&self, peer: &str, class: Class, reason: &'static str, count: u64) {
         if count > 0 {
             let loss = Loss { peer: peer.to_owned(), topic: class.name(), reason };
@@ -279,7 +279,7 @@ impl Metrics {
         }
     }
 
-    /// A queue dropped messages.
+    /// Counts the messages that an outbox dropped because they expired or it overflowed.
     pub(crate) fn count_dropped(&self, peer: &str, class: Class, dropped: Dropped) {
         self.count_lost(peer, class, "expired", dropped.expired);
         self.count_lost(peer, class, "overflow", dropped.overflowed);
@@ -295,7 +295,7 @@ impl Metrics {
 }
 
 impl PeerInfoMetrics {
-    /// Shows a node's information in place of its earlier information.
+    /// Publishes a node's peer information as metrics, and removes the label sets from `before`.
     pub(crate) fn show(&self, name: &str, info: &PeerInfo, before: Option<&PeerInfo>) {
         let peer = || name.to_owned();
         let version = |info: &PeerInfo| Version { peer: peer(), version: info.version.clone() };
@@ -348,7 +348,7 @@ impl PeerInfoMetrics {
     }
 }
 
-/// Counts one open stream.
+/// A guard that counts one open stream in a gauge until it is dropped.
 pub(crate) struct StreamGuard(Gauge);
 
 impl Drop for StreamGuard {
@@ -357,12 +357,12 @@ impl Drop for StreamGuard {
     }
 }
 
-/// From 1 ms to 4 s.
+/// Creates a histogram of ping round-trip times, with buckets from 1 ms to 4 s.
 fn round_trip_histogram() -> Histogram {
     Histogram::new([0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 4.0])
 }
 
-/// From 1 ms to the send deadline.
+/// Creates a histogram of send durations, with buckets from 1 ms to the send deadline.
 fn send_histogram() -> Histogram {
     Histogram::new([0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 7.0])
 }

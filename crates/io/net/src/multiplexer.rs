@@ -1,6 +1,6 @@
-//! Yamux as the multiplexer of a libp2p connection, with a limit on what the other side may send before it is read.
+//! A Yamux multiplexer for libp2p connections that limits how much unread data the remote side may send.
 //!
-//! libp2p's own adapter cannot set that limit, and lets the windows of one connection grow to 1 GiB.
+//! libp2p's own adapter cannot set that limit, and lets one connection's receive windows grow to 1 GiB.
 
 mod closing;
 mod quota;
@@ -23,30 +23,30 @@ use self::quota::Share;
 pub(crate) use self::quota::{Quota, Quotas, Window};
 use self::unread::{Metered, Stream};
 
-/// Bytes by which the windows of all streams of a connection may grow together, beyond the 256 KiB with which the protocol
-/// opens each. That is enough for 500 Mbit/s at a round trip of 130 ms, and half of what a peer may have unread.
+/// How much the receive windows of a connection's streams may grow in total, beyond the initial 256 KiB of each. This is enough for 500
+/// Mbit/s at a 130 ms round trip, and is half of a peer's quota of unread bytes.
 const WINDOW_GROWTH: usize = 8 << 20;
 
-/// Streams that the other side has opened and that libp2p has not taken yet. Further ones are reset.
+/// Maximum number of inbound streams that libp2p has not accepted yet. Further ones are reset.
 const BACKLOG: usize = 256;
 
-/// Turns a secured connection into a [`Connection`].
+/// The upgrade that turns a secured connection into a multiplexed [`Connection`].
 #[derive(Clone)]
 pub(crate) struct Yamux {
-    /// The most streams that are open at once.
+    /// Maximum number of concurrently open streams.
     pub(crate) streams: usize,
-    /// What the other side may have sent and nobody has read.
+    /// The remote side's quota of received but unread bytes.
     pub(crate) unread: Quota,
 }
 
-/// A connection that carries streams.
+/// A Yamux connection whose unread bytes count against the peer's quota.
 pub(crate) struct Connection<C> {
     yamux: yamux::Connection<Metered<C>>,
     share: Arc<Share>,
     backlog: VecDeque<Stream>,
-    /// Waits for a stream in the backlog.
+    /// The waker of the task that is waiting for an inbound stream.
     taker: Option<Waker>,
-    /// Tells the streams that this node closes the connection.
+    /// Notifies the streams when this node closes the connection.
     closing: CancellationToken,
 }
 
@@ -97,7 +97,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
 }
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Connection<C> {
-    /// Reads and writes the frames of all streams, until the socket has to wait or the other side opens a stream.
+    /// Reads and writes frames for all streams, until the socket would block or the remote side opens a stream.
     fn exchange_frames(&mut self, cx: &mut Context<'_>) -> Result<(), ConnectionError> {
         let Poll::Ready(opened) = self.share.during(|| self.yamux.poll_next_inbound(cx)) else {
             return Ok(());

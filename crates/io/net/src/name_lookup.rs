@@ -1,6 +1,6 @@
-//! Dials host names. Each dial asks the system's resolver, as requests to beacon nodes do. So a node needs no name server to start,
-//! and a corrected `/etc/hosts` or `/etc/resolv.conf` counts at the next dial. A slow or failed lookup falls back to the name's last good
-//! addresses.
+//! A transport wrapper that dials host names. Each dial uses the system's resolver, as beacon node requests do. So a node can start without
+//! a name server, and a fix to `/etc/hosts` or `/etc/resolv.conf` takes effect at the next dial. A slow or failed lookup falls back to the
+//! name's last good addresses.
 
 use std::io;
 use std::net::IpAddr;
@@ -18,19 +18,19 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId, Transport, TransportError, dns};
 use parking_lot::Mutex;
 
-/// What the error of a failed lookup begins with. The layers of libp2p above keep only an error's text.
+/// The prefix of a failed lookup's error message. It identifies such errors, because libp2p's upper layers keep only an error's text.
 pub(crate) const UNRESOLVED: &str = "cannot resolve the host name";
 
-/// The most addresses of one name that are dialled.
+/// Maximum number of addresses dialled per host name.
 const ADDRESSES: usize = 16;
 
-/// Peers choose their names, so these must not share a table with the names of beacon nodes and signers. Dynamic addresses change often,
-/// and a dial to an old one is slow to fail, so the wait for a fresh lookup is longer than for those.
+/// The resolver for peers' host names. Peers choose those names, so they must not share a cache with beacon nodes and signers. It also
+/// waits longer for a fresh lookup, because dynamic addresses change often and a dial to a stale one is slow to fail.
 static RESOLVER: LazyLock<Resolver> = LazyLock::new(|| Resolver::new(Duration::from_secs(2)));
 
 type Connection = (PeerId, StreamMuxerBox);
 
-/// A transport for IP addresses, extended to names.
+/// Wraps a transport for IP addresses so that it can also dial host names.
 #[derive(Clone)]
 pub(crate) struct WithNames(Arc<Mutex<Boxed<Connection>>>);
 
@@ -39,7 +39,7 @@ impl WithNames {
         WithNames(Arc::new(Mutex::new(transport)))
     }
 
-    /// Dials the name's addresses of a family one after the other. If all fail, the error is that of the first.
+    /// Resolves a host name, and dials its addresses of the wanted IP family in sequence. If all fail, returns the first error.
     async fn dial_name(
         self,
         (name, is_wanted): (String, fn(&IpAddr) -> bool),
@@ -107,7 +107,7 @@ impl Transport for WithNames {
     }
 }
 
-/// The addresses of a name, those of IPv4 first.
+/// Resolves a host name, with IPv4 addresses first.
 async fn look_up(name: String) -> io::Result<Vec<IpAddr>> {
     let sockets = RESOLVER.addresses(&name).await.map_err(unresolved)?;
     let mut addresses: Vec<IpAddr> = sockets.iter().map(|socket| socket.ip()).collect();

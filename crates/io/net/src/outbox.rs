@@ -1,8 +1,8 @@
-//! The queue of messages to one peer in one message class. It is bounded, and expired messages are dropped.
+//! The send queue for one peer and message class. It is bounded, and drops expired messages.
 //!
-//! The message that expires first is sent first. Signatures on attestations then never wait behind selections, which
-//! last two epochs, or behind exits, which never expire. For the same reason a full queue drops the message that
-//! expires first: an absent peer can use the others longer.
+//! The message that expires first is sent first. Attestation signatures thus never wait behind selections, which last two epochs, or behind
+//! exits, which never expire. A full queue also drops the message that expires first, because the others stay useful to an offline peer for
+//! longer.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::outgoing::Outgoing;
 
-/// A message with the time until which it is useful.
+/// A queued message and its expiry time.
 #[derive(Clone)]
 pub(crate) struct QueuedMessage {
     pub(crate) outgoing: Outgoing,
@@ -28,7 +28,7 @@ pub(crate) struct Dropped {
     pub(crate) overflowed: u64,
 }
 
-/// The queue of one peer and class.
+/// The send queue for one peer and message class.
 pub(crate) struct Outbox {
     limit: Limit,
     queue: Mutex<Queue>,
@@ -42,9 +42,9 @@ struct Limit {
 
 #[derive(Default)]
 struct Queue {
-    /// Ordered by expiry, then by arrival.
+    /// The queued messages, ordered by expiry and then by arrival.
     messages: BTreeMap<(Instant, u64), Outgoing>,
-    /// The number of the next message.
+    /// The sequence number for the next message.
     next: u64,
     bytes: usize,
 }

@@ -1,5 +1,5 @@
-//! A message on its way to peers. It is encoded only when it is sent, because a peer may read another dialect after it has reconnected,
-//! and then once for all peers that read the same dialect.
+//! An outgoing message and its cached encodings. It is encoded only when it is sent, because a peer's encoding may change when it
+//! reconnects. Each encoding is computed once and shared by all peers that use it.
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,20 +10,20 @@ use wire::phalanx;
 use crate::class::Encoding;
 use crate::frame::Frame;
 
-/// What is sent.
+/// The content of an outgoing message.
 pub(crate) enum Content {
-    /// A consensus message. In the fast dialect it has no values, or only its own.
+    /// A consensus message. In the fast encoding, it carries only its own value or none.
     Vote {
         message: ConsensusMessage,
         sends_value: bool,
     },
     Message(PeerMessage),
     Partials(PartialSet, Arc<Codec>),
-    /// The same bytes for every peer.
+    /// An already encoded message, which is identical for every peer.
     Encoded(Frame),
 }
 
-/// A message with the frames that have been made of it. Clones share them.
+/// An outgoing message with its cached frame for each encoding. Clones share the cache.
 #[derive(Clone)]
 pub(crate) struct Outgoing(Arc<Shared>);
 
@@ -37,7 +37,7 @@ struct Shared {
 /// A rough size in bytes of a signed consensus message or a partial signature in Charon's encoding.
 const ENTRY_BYTES: usize = 400;
 
-/// A message of at least this weight is put into Charon's encoding on a thread for blocking work.
+/// Messages of at least this estimated size are converted to Charon's encoding on a blocking thread.
 const HEAVY: usize = 128 << 10;
 
 impl Outgoing {
@@ -46,12 +46,12 @@ impl Outgoing {
         Outgoing(Arc::new(Shared { content, weight, in_charon: OnceLock::new(), in_fast: OnceLock::new() }))
     }
 
-    /// About how many bytes the message keeps in memory, and has in its larger encoding.
+    /// Returns the message's approximate size in bytes, both in memory and in its larger encoding.
     pub(crate) fn weight(&self) -> usize {
         self.0.weight
     }
 
-    /// Whether the message is worth sending again. A status or a report is not, since the next one replaces it.
+    /// Returns true if the message is worth resending. A status or a report is not, because the next one supersedes it.
     pub(crate) fn is_repeated(&self) -> bool {
         !matches!(
             self.0.content,
@@ -59,7 +59,7 @@ impl Outgoing {
         )
     }
 
-    /// Whether a peer of that dialect can read the message.
+    /// Returns true if the message can be represented in `encoding`.
     pub(crate) fn exists_in(&self, encoding: Encoding) -> bool {
         encoding == Encoding::Fast
             || match &self.0.content {
@@ -72,7 +72,8 @@ impl Outgoing {
             }
     }
 
-    /// The frame, unless encoding would take so long that it holds up other messages. The message must exist in the dialect.
+    /// Returns the encoded frame, or `None` if encoding would take long enough to delay other messages. The message must be representable
+    /// in `encoding`.
     pub(crate) fn quick_frame(&self, encoding: Encoding) -> Option<Frame> {
         let is_slow = match (&self.0.content, encoding) {
             // Taking out the blobs decodes and hashes the block again.
@@ -83,7 +84,8 @@ impl Outgoing {
         if is_slow { None } else { Some(self.encoded(encoding)) }
     }
 
-    /// The frame, however long it takes. The message must exist in the dialect. `None` if the runtime is shutting down.
+    /// Returns the encoded frame, using a blocking thread if encoding is slow. The message must be representable in `encoding`. Returns
+    /// `None` if the runtime is shutting down.
     pub(crate) async fn frame(&self, encoding: Encoding) -> Option<Frame> {
         if let Some(frame) = self.quick_frame(encoding) {
             return Some(frame);

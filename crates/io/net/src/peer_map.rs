@@ -12,19 +12,19 @@ use crate::Error;
 use crate::config::{HostConfig, PeerConfig};
 use crate::peer_name::peer_names;
 
-/// The peers of a host, ourselves included.
+/// The indices, peer IDs and names of a host's peers, including this node.
 #[derive(Debug)]
 pub(crate) struct PeerMap {
     pub(crate) me: PeerIndex,
     peers: BTreeMap<PeerIndex, (PeerId, String)>,
     indices: BTreeMap<PeerId, PeerIndex>,
-    /// The peers that last named another program than Phalanx.
+    /// The peers that last reported running software other than Phalanx.
     other_programs: Mutex<BTreeSet<PeerIndex>>,
-    /// What the nodes have last called themselves.
+    /// The nickname that each node last reported.
     nicknames: Mutex<BTreeMap<PeerIndex, String>>,
 }
 
-/// Refuses peers whose index is not their position in the list. In a running cluster both are equal.
+/// Checks that each peer's index equals its position in the list, as a running cluster requires.
 pub(crate) fn require_order(peers: &[PeerConfig]) -> Result<(), Error> {
     let is_elsewhere = |(position, peer): &(usize, &PeerConfig)| usize::from(peer.index.0) != *position;
     match peers.iter().enumerate().find(is_elsewhere) {
@@ -80,7 +80,7 @@ impl PeerMap {
         self.indices.get(id).copied()
     }
 
-    /// Notes which program the peer says it runs.
+    /// Records whether the peer reports running Phalanx.
     pub(crate) fn set_program(&self, peer: PeerIndex, is_phalanx: bool) {
         let mut others = self.other_programs.lock();
         if is_phalanx {
@@ -90,17 +90,17 @@ impl PeerMap {
         };
     }
 
-    /// Whether the peer has named another program. It does so within a round trip after it connects.
+    /// Returns true if the peer has reported running software other than Phalanx. This is known one round trip after it connects.
     pub(crate) fn runs_other_program(&self, peer: PeerIndex) -> bool {
         self.other_programs.lock().contains(&peer)
     }
 
-    /// Notes what a node calls itself.
+    /// Records a node's self-reported nickname.
     pub(crate) fn set_nickname(&self, peer: PeerIndex, nickname: &str) {
         self.nicknames.lock().insert(peer, nickname.to_owned());
     }
 
-    /// What people read of a peer.
+    /// Returns a peer's human-readable label: its operator number, its nickname and its name in metrics.
     pub(crate) fn operator(&self, peer: PeerIndex) -> String {
         let nickname = self.nicknames.lock().get(&peer).cloned().unwrap_or_default();
         OperatorName::at(peer.0).nickname(&nickname).peer_name(self.name(peer)).to_string()

@@ -1,6 +1,6 @@
-//! Names for peers that operators can tell apart in logs and dashboards.
+//! Human-readable peer names, such as `grand-banner`, for logs and dashboards.
 //!
-//! The name depends only on the peer's identity, so all nodes of a cluster use the same one.
+//! A name depends only on the peer ID, so all nodes of a cluster use the same one.
 
 use libp2p::PeerId;
 use sha2::{Digest, Sha256};

@@ -1,4 +1,4 @@
-//! The addresses and names of the operators' nodes.
+//! Parses and validates the settings for peer addresses, peer names, listen addresses and relays.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,7 +8,7 @@ use cluster::{Enr, Operator, OperatorName};
 use error_help::{About, Explain, Explanation};
 use qbft::PeerIndex;
 
-/// A flag about peers has an invalid value.
+/// The error for an invalid value in a peer-related flag.
 #[derive(Debug, thiserror::Error)]
 #[error("{flag}: {why}")]
 pub struct SettingError {
@@ -16,11 +16,11 @@ pub struct SettingError {
     why: String,
 }
 
-/// An address cannot be bound.
+/// The error for a listen address that cannot be bound.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub struct ListenError {
-    /// The service.
+    /// What the listener is for, such as `peers`.
     pub what: &'static str,
     /// The flag that sets the address.
     pub flag: &'static str,
@@ -46,10 +46,10 @@ impl Explain for ListenError {
     }
 }
 
-/// The address of a peer.
+/// A peer's address, as given with `--p2p-peers`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerAddress {
-    /// Its position among the operators, from 0.
+    /// The peer's operator index, starting at 0.
     pub peer: u8,
     /// `host:port`, or a multiaddr.
     pub address: String,
@@ -69,19 +69,19 @@ impl std::str::FromStr for PeerAddress {
 }
 
 impl PeerAddress {
-    /// The address as libp2p writes it.
+    /// Converts the address to a libp2p multiaddr.
     ///
     /// # Errors
-    /// It is neither `host:port` nor a multiaddr. An address that was parsed from text is valid.
+    /// The address is neither `host:port` nor a multiaddr. This cannot happen if the value was parsed from text.
     pub fn multiaddr(&self) -> Result<crate::Multiaddr, String> {
         multiaddr(&self.address)
     }
 }
 
-/// A `host:port` or multiaddr as libp2p writes it.
+/// Parses `host:port` or a multiaddr into a libp2p multiaddr.
 ///
 /// # Errors
-/// The text is neither of the two.
+/// The text is in neither form.
 pub fn multiaddr(text: &str) -> Result<crate::Multiaddr, String> {
     let expected = || format!("{text:?} is neither HOST:PORT nor a multiaddr");
     if text.starts_with('/') {
@@ -99,11 +99,11 @@ pub fn multiaddr(text: &str) -> Result<crate::Multiaddr, String> {
     format!("/dns/{host}/tcp/{port}").parse().map_err(|_| expected())
 }
 
-/// The addresses of the operators' nodes. An address from `--p2p-peers` replaces the one in the operator's record:
-/// while a cluster is changed, another program of the operator may listen there.
+/// Builds the peer configuration for the operators' nodes. An address from `--p2p-peers` replaces the one in the operator's ENR, because
+/// another of the operator's programs may listen there during a cluster change.
 ///
 /// # Errors
-/// An address is invalid, or names an operator that does not exist.
+/// An address is invalid, or refers to an operator that does not exist.
 pub fn configured<'a>(
     operators: impl IntoIterator<Item = (PeerIndex, &'a Operator)>,
     known: &[PeerAddress],
@@ -132,13 +132,13 @@ pub fn configured<'a>(
     Ok(peers)
 }
 
-/// The addresses to listen on for peers.
+/// Converts the TCP and UDP listen addresses to multiaddrs, using QUIC for UDP.
 pub fn listen(tcp: &[SocketAddr], udp: &[SocketAddr]) -> Vec<crate::Multiaddr> {
     let quic = udp.iter().map(|socket| crate::address::Transport::Quic.address(*socket));
     tcp.iter().copied().map(crate::tcp_address).chain(quic).collect()
 }
 
-/// The configured relays. A relay that cannot be asked for its address must not stop the node.
+/// Builds the relay configuration. A TLS setup failure is only logged, because a relay that cannot be queried must not stop the node.
 pub fn relays(sources: &[crate::RelaySource]) -> crate::RelayConfig {
     let is_secure = |source: &crate::RelaySource| matches!(source, crate::RelaySource::Url(url) if url.scheme() == "https");
     let tls = if sources.iter().any(is_secure) { https::client_tls().map(Some) } else { Ok(None) };
@@ -149,10 +149,10 @@ pub fn relays(sources: &[crate::RelaySource]) -> crate::RelayConfig {
     crate::RelayConfig { sources: sources.to_vec(), tls }
 }
 
-/// The default relays of `charon run`. Phalanx contacts them only if the operator names them.
+/// The default relays of `charon run`. Phalanx contacts them only if the operator configures them.
 const CHARON_RELAYS: &str = "https://0.relay.obol.tech,https://1.relay.obol.tech,https://2.relay.obol.dev";
 
-/// Warns of peers that this node cannot dial, if it has no relay either. If they dial this node, all is well.
+/// Warns about peers that have no known address, unless a relay is configured. Such peers can still dial this node.
 pub fn warn_of_unknown(peers: &[crate::PeerConfig], me: PeerIndex, has_relays: bool) {
     if has_relays {
         return;
@@ -177,7 +177,7 @@ pub fn warn_of_unknown(peers: &[crate::PeerConfig], me: PeerIndex, has_relays: b
     }
 }
 
-/// The addresses under which peers reach this node.
+/// Parses the external addresses at which peers can reach this node.
 ///
 /// # Errors
 /// An address is invalid.
@@ -186,7 +186,8 @@ pub fn external(addresses: &[String]) -> Result<Vec<crate::Multiaddr>, SettingEr
     addresses.iter().map(|address| multiaddr(address).map_err(setting)).collect()
 }
 
-/// The names of the operators' nodes in logs and metrics, in the lock's order: the given ones, if there is one for each.
+/// Returns the nodes' names for logs and metrics, in lock order. Uses `given` if it has one name per operator, and otherwise derives the
+/// names from the keys.
 pub fn names(operators: &[Operator], given: &[String]) -> Vec<String> {
     if given.len() == operators.len() {
         return given.to_vec();
@@ -195,10 +196,10 @@ pub fn names(operators: &[Operator], given: &[String]) -> Vec<String> {
     crate::peer_names(&ids)
 }
 
-/// Gives the peers the operator's names, if there are any. They become labels of metrics, so they are plain and distinct.
+/// Assigns the names from `--peer-names` to the peers, if any are given. They become metric labels, so they must be plain and unique.
 ///
 /// # Errors
-/// A name is not plain, or there is not exactly one distinct name for each node.
+/// A name has an invalid length or character, or there is not exactly one unique name per node.
 pub fn name(peers: &mut [crate::PeerConfig], names: &[String]) -> Result<(), SettingError> {
     let refuse = |why| Err(SettingError { flag: "--peer-names", why });
     let is_plain = |name: &str| {
@@ -220,8 +221,8 @@ pub fn name(peers: &mut [crate::PeerConfig], names: &[String]) -> Result<(), Set
     Ok(())
 }
 
-/// Checks that the addresses for peers are free. They are bound only after a beacon node has answered, and the
-/// operator should not have to wait for the error.
+/// Checks early that the P2P listen addresses are free. They are only bound after a beacon node has responded, and the operator should not
+/// have to wait that long for the error.
 ///
 /// # Errors
 /// An address cannot be bound.
@@ -234,7 +235,7 @@ pub fn require_free(addresses: &[SocketAddr]) -> Result<(), ListenError> {
     Ok(())
 }
 
-/// The address in an operator's record.
+/// Returns the TCP address in an operator's ENR, if it has one.
 fn enr_address(enr: &Enr) -> Option<crate::Multiaddr> {
     Some(crate::tcp_address((enr.ip?, enr.tcp?).into()))
 }

@@ -1,6 +1,6 @@
-//! Limits how fast the messages of one peer and message class are handled, with a token bucket.
+//! Token bucket rate limiting for each peer and message class.
 //!
-//! Honest peers stay below the limit. The messages of a flooding peer wait, and no others.
+//! Honest peers stay below the limit. Only a flooding peer's own messages are delayed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use qbft::PeerIndex;
 use tokio::time::Instant;
 
-/// The bucket of one peer and class.
+/// The token bucket of one peer and message class.
 pub(crate) struct RateLimiter {
     per_second: u32,
     burst: u32,
@@ -17,11 +17,11 @@ pub(crate) struct RateLimiter {
     full_at: Instant,
 }
 
-/// Bytes that cost as much as a message.
+/// A message costs one token, plus one for each multiple of this size.
 const BYTES_PER_TOKEN: usize = 64 << 10;
 
 impl RateLimiter {
-    /// A full bucket of `burst` tokens that refills with `per_second`.
+    /// Creates a full bucket of `burst` tokens that refills at `per_second` tokens per second.
     pub(crate) fn new(per_second: u32, burst: u32, now: Instant) -> RateLimiter {
         RateLimiter { per_second: per_second.max(1), burst, full_at: now }
     }
@@ -38,7 +38,7 @@ impl RateLimiter {
     }
 }
 
-/// A bucket for each peer, however many streams it opens.
+/// One token bucket per peer, shared by all of its streams.
 pub(crate) struct RateLimiters(BTreeMap<PeerIndex, Mutex<RateLimiter>>);
 
 impl RateLimiters {
@@ -55,8 +55,7 @@ impl RateLimiters {
     }
 }
 
-/// Waits, without a timer if there is nothing to wait for: even for no time it would take a millisecond or two, for each
-/// message.
+/// Sleeps for `delay`, but skips the timer if that is zero. Even a zero-length sleep would cost each message a millisecond or two.
 pub(crate) async fn wait(delay: Duration) {
     if !delay.is_zero() {
         tokio::time::sleep(delay).await;

@@ -1,5 +1,5 @@
-//! Receives the messages of a running cluster. Charon opens a stream for each message, and each such stream has a deadline. Phalanx
-//! nodes share streams between small messages.
+//! Receives a running cluster's messages. Charon opens one stream per message, each with a deadline. Phalanx nodes send many small messages
+//! over one shared stream.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -105,12 +105,12 @@ impl MessageReceiver {
                 break;
             }
         }
-        // Closing tells the peer that its messages were read. A failure means that the peer is gone.
+        // Closing the stream signals that the messages were read. A failure means that the peer is gone.
         let _ = timeout(self.limits.receive_deadline, stream.close()).await;
         Ok(())
     }
 
-    /// Reads a message in time. It counts towards the peer's budget until it is dropped.
+    /// Reads a message before `deadline`. The message counts towards the peer's byte budget until it is dropped.
     async fn read(
         &self,
         from: PeerIndex,
@@ -149,7 +149,7 @@ impl MessageReceiver {
                 }
                 Class::Watermarks => watermarks::receive(decoder, from, received, stream).await?,
             }
-            // Closing tells the peer that its message was read. A failure means that the peer is gone.
+            // Closing the stream signals that the message was read. A failure means that the peer is gone.
             let _ = stream.close().await;
             Ok(())
         };

@@ -7,17 +7,17 @@ use std::time::Duration;
 use retry::Backoff;
 use tokio::time::Instant;
 
-/// The dial schedule of one host. `K` names a peer or a relay.
+/// A schedule of dials with exponential backoff. `K` identifies a peer or a relay.
 pub(crate) struct Redial<K> {
     first: Duration,
     cap: Duration,
     /// Connections shorter than this do not reset the backoff.
     lasting: Duration,
     jitter_seed: u64,
-    /// Until when pauses are no longer than this.
+    /// A temporary lower cap on the backoff: when it ends, and its value.
     eager: Option<(Instant, Duration)>,
     absent: BTreeMap<K, Absent>,
-    /// The connected peers: since when, and their backoff before that.
+    /// The connected peers, each with the time it connected and its backoff state before that.
     present: BTreeMap<K, (Instant, Absent)>,
 }
 
@@ -28,7 +28,7 @@ struct Absent {
 }
 
 impl<K: Copy + Ord + Hash> Redial<K> {
-    /// Pauses grow from `first` to `cap`, and start at `first` again after a connection that lasted `lasting`. The seed
+    /// Creates a schedule whose backoff grows from `first` to `cap`, and resets after a connection that lasted at least `lasting`. The seed
     /// varies the jitter, so that two hosts do not dial each other at the same moments.
     pub(crate) fn new(first: Duration, cap: Duration, lasting: Duration, jitter_seed: u64) -> Redial<K> {
         Redial {
@@ -42,12 +42,12 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         }
     }
 
-    /// Keeps pauses below `cap` until then. They begin to grow only afterwards.
+    /// Caps the backoff at `cap` until `until`. It only starts to grow after that.
     pub(crate) fn eager(self, until: Instant, cap: Duration) -> Redial<K> {
         Redial { eager: Some((until, cap)), ..self }
     }
 
-    /// The peer is not connected: dial it at once, then with pauses.
+    /// Marks the peer as disconnected, so that it is dialled immediately and then with backoff.
     pub(crate) fn disconnected(&mut self, peer: K, now: Instant) {
         let before = self.present.remove(&peer);
         let absent = match before {
@@ -57,21 +57,21 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         self.absent.entry(peer).or_insert(absent);
     }
 
-    /// The peer is connected.
+    /// Marks the peer as connected, which stops its dials.
     pub(crate) fn connected(&mut self, peer: K, now: Instant) {
         if let Some(absent) = self.absent.remove(&peer) {
             self.present.insert(peer, (now, absent));
         }
     }
 
-    /// Schedules a peer that has no schedule yet.
+    /// Starts dialling a peer, unless it is already scheduled or connected.
     pub(crate) fn begin(&mut self, peer: K, now: Instant) {
         if !self.present.contains_key(&peer) {
             self.disconnected(peer, now);
         }
     }
 
-    /// Dials the peer no more, until it is scheduled again.
+    /// Stops dialling the peer until it is scheduled again.
     pub(crate) fn forget(&mut self, peer: K) {
         self.absent.remove(&peer);
         self.present.remove(&peer);
@@ -82,7 +82,8 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         self.absent.keys().copied()
     }
 
-    /// A message waits for the peer: dial it soon, but not before the first pause since the last dial is over.
+    /// Brings the peer's next dial forward, for example because a message is waiting. The initial backoff since the last dial still
+    /// applies.
     pub(crate) fn hurry(&mut self, peer: K, now: Instant) {
         if let Some(absent) = self.absent.get_mut(&peer) {
             let earliest = absent.last_dial.map_or(now, |dialled| dialled + self.first);
@@ -95,7 +96,7 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         self.absent.values().map(|absent| absent.due).min()
     }
 
-    /// The peers to dial now. Each gets the time of its next dial.
+    /// Returns the peers that are due to be dialled, and schedules their next dials.
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<K> {
         let mut due = Vec::new();
         let eager = self.eager.filter(|(until, _)| now < *until).map(|(_, cap)| cap);
@@ -112,7 +113,7 @@ impl<K: Copy + Ord + Hash> Redial<K> {
     }
 }
 
-/// Between three quarters of the pause and the whole of it.
+/// Adds jitter to `delay`. The result is between 75% and 100% of it.
 fn jittered(delay: Duration, seed: u64, peer: impl Hash, failures: u32) -> Duration {
     let mixed = BuildHasherDefault::<DefaultHasher>::default().hash_one((seed, peer, failures));
     let thousandth = u32::try_from(mixed % 251).unwrap_or(0);

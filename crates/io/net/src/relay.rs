@@ -1,7 +1,7 @@
-//! Relays: servers through which two nodes meet when neither can reach the other directly.
+//! Client support for relays: servers that connect two nodes when neither can reach the other directly.
 //!
-//! A node reaches a peer over a *circuit*: a connection through a relay that both are connected to. The peer must have a
-//! *reservation* there, the relay's promise to accept circuits for it. The relay sees only encrypted bytes.
+//! A node reaches a peer over a *circuit*: a connection through a relay that both are connected to. The peer must have a *reservation*
+//! there, the relay's promise to accept circuits for it. The relay sees only encrypted bytes.
 
 mod contained;
 mod query;
@@ -13,16 +13,16 @@ pub use source::{RelaySource, RelaySourceError};
 
 use libp2p::{Multiaddr, PeerId};
 
-/// Where a host finds relays.
+/// The relays that a host uses, and the TLS settings for looking up their addresses.
 #[derive(Clone, Default)]
 pub struct RelayConfig {
     /// The relays that the operator configured.
     pub sources: Vec<RelaySource>,
-    /// How to verify the servers of https:// sources. Without it they cannot be asked.
+    /// The TLS configuration for `https://` sources. Without it, they cannot be queried.
     pub tls: Option<rustls::ClientConfig>,
 }
 
-/// A relay and where it listens.
+/// A relay's peer ID and addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RelayInfo {
     pub(crate) id: PeerId,

@@ -1,4 +1,4 @@
-//! A relay for everyone: nodes of any cluster meet through it. It knows no cluster and reads no message.
+//! A public relay server, through which nodes of any cluster can connect. It is unaware of clusters, and does not read their messages.
 
 mod address_limit;
 mod metrics;
@@ -27,36 +27,36 @@ use crate::relay::Contained;
 
 /// The configuration of a relay.
 pub struct RelayHostConfig {
-    /// Its identity, which nodes verify.
+    /// The relay's identity key, which nodes verify.
     pub key: NodeKey,
     /// Where to listen.
     pub listen: Vec<Multiaddr>,
-    /// Its public addresses, where they differ.
+    /// The relay's public addresses, if they differ from the listen addresses.
     pub external: Vec<Multiaddr>,
-    /// What it gives to others.
+    /// The relay's resource limits.
     pub limits: RelayLimits,
     /// The version of this program.
     pub version: String,
 }
 
-/// What a relay gives to others at most.
+/// The resource limits of a relay server.
 #[derive(Clone, Copy, Debug)]
 pub struct RelayLimits {
-    /// Connections of all nodes.
+    /// Maximum number of connections in total.
     pub connections: u32,
-    /// Connections from one IPv4 address or IPv6 network.
+    /// Maximum connections from one IPv4 address or IPv6 network.
     pub connections_per_address: usize,
-    /// Nodes that may be reached through it at the same time.
+    /// Maximum concurrent reservations, and thus nodes that are reachable through the relay.
     pub reservations: usize,
-    /// Circuits between nodes at the same time.
+    /// Maximum concurrent circuits in total.
     pub circuits: usize,
-    /// Circuits of one node at the same time.
+    /// Maximum concurrent circuits per node.
     pub circuits_per_node: usize,
     /// Bytes that a circuit carries, in both directions together, before it is closed.
     pub circuit_bytes: u64,
     /// How long a circuit stays open.
     pub circuit_time: Duration,
-    /// Requests for reservations, and as many for circuits, that one address may send in a minute in the long run.
+    /// The sustained rate limit per IP address, applied separately to reservation requests and circuit requests.
     pub requests_per_minute: u32,
 }
 
@@ -84,13 +84,13 @@ struct Behaviour {
     ping: ping::Behaviour,
 }
 
-/// Streams of one connection: its circuits, and some for requests.
+/// Maximum streams per connection: enough for its circuits, plus some for requests.
 const STREAMS_PER_CONNECTION: usize = 64;
-/// Inbound streams of one connection that do not say yet what they are for.
+/// Maximum inbound streams per connection that are still negotiating their protocol.
 const NEGOTIATING_STREAMS: usize = 8;
-/// Connections that are still in their handshake.
+/// Maximum inbound connections that are still in their handshake.
 const PENDING_CONNECTIONS: u32 = 512;
-/// How long a connection stays open that is used for nothing.
+/// How long an idle connection stays open.
 const IDLE: Duration = Duration::from_secs(30);
 /// How long a reservation lasts. Nodes renew it in time.
 const RESERVATION: Duration = Duration::from_secs(3600);
@@ -109,10 +109,10 @@ impl Drop for RelayHost {
 }
 
 impl RelayHost {
-    /// Listens and relays.
+    /// Starts the relay server.
     ///
     /// # Errors
-    /// When an address cannot be listened on.
+    /// Fails if listening on an address fails.
     pub async fn start(config: RelayHostConfig, registry: &mut Registry) -> Result<RelayHost, Error> {
         let mut swarm = build_swarm(&config)?;
         let early = listeners::listen(&mut swarm, &config.listen).await?.early;
@@ -133,7 +133,7 @@ impl RelayHost {
         Ok(RelayHost { addresses, task: Some(task), shutdown })
     }
 
-    /// The addresses for nodes, with the relay's identity. They change with the machine's.
+    /// Returns a watch on the addresses at which nodes can dial the relay, including its peer ID. They follow the machine's addresses.
     pub fn addresses(&self) -> watch::Receiver<Vec<Multiaddr>> {
         self.addresses.clone()
     }
@@ -167,7 +167,7 @@ impl Relaying {
         }
     }
 
-    /// Reservations name these addresses, and nodes may ask for them.
+    /// Updates the relay's advertised addresses, which are included in reservations and served to nodes on request.
     fn publish_addresses(&mut self) {
         let listening: Vec<Multiaddr> = self.swarm.listeners().cloned().collect();
         let addresses = if self.external.is_empty() {

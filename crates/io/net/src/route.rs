@@ -1,4 +1,5 @@
-//! The way by which this machine reaches the internet. A VPN hides the home's address, so a node may publish only what that way shows.
+//! Finds the route by which this machine reaches the internet. A VPN hides the home IP address, so a node may only publish addresses that
+//! its outgoing traffic reveals anyway.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
@@ -6,18 +7,19 @@ use libp2p::Multiaddr;
 
 use crate::address::{ip_of, is_public_ip};
 
-/// They stand for any host of the internet. They are reserved for documentation, and no packet goes to them.
+/// Stand-ins for an arbitrary internet host in route lookups. They are reserved for documentation, and no packet is sent to them.
 const ANY_IPV4: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 77);
 const ANY_IPV6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0xffff, 0xffff, 0, 0, 0, 1);
 
-/// The public addresses of this machine that its traffic shows anyway, or that its operator has chosen to listen on.
+/// The public addresses that this machine may publish: those that its traffic reveals anyway, and those that the operator chose to listen
+/// on.
 #[derive(Clone, Debug, Default)]
 pub struct Exposure {
     shown: Vec<IpAddr>,
 }
 
 impl Exposure {
-    /// Looks at the machine's interfaces and routes. `chosen` are the addresses that the operator has named to listen on.
+    /// Inspects the machine's current interfaces and routes. `chosen` are the listen addresses that the operator configured.
     pub fn now(chosen: impl IntoIterator<Item = IpAddr>) -> Exposure {
         let found = if_addrs::get_if_addrs().unwrap_or_default();
         let interfaces: Vec<(&str, IpAddr)> = found.iter().map(|one| (one.name.as_str(), one.ip())).collect();
@@ -28,12 +30,12 @@ impl Exposure {
         Exposure { shown }
     }
 
-    /// The same for a host that listens on these addresses.
+    /// Like `now`, with the IP addresses in `listen` as the operator's chosen addresses.
     pub(crate) fn of_listener(listen: &[Multiaddr]) -> Exposure {
         Exposure::now(listen.iter().filter_map(ip_of))
     }
 
-    /// Whether an address of this machine may be published. A private one tells nobody where the machine is.
+    /// Returns true if this address of the machine may be published. A private address always may, because it does not reveal a location.
     pub fn allows(&self, ip: IpAddr) -> bool {
         !is_public_ip(ip) || self.shown.contains(&ip)
     }
@@ -43,7 +45,7 @@ impl Exposure {
     }
 }
 
-/// The addresses of the interfaces through which traffic leaves, for each version of IP. `sources` are that traffic's own addresses.
+/// Returns the addresses of the interfaces that outgoing traffic uses, for each IP version. `sources` are that traffic's source addresses.
 fn on_the_way_out(interfaces: &[(&str, IpAddr)], sources: &[IpAddr]) -> Vec<IpAddr> {
     let is_way_out = |name: &str, ip: &IpAddr| {
         let mut of_version = sources.iter().filter(|source| source.is_ipv4() == ip.is_ipv4());
@@ -58,7 +60,8 @@ fn on_the_way_out(interfaces: &[(&str, IpAddr)], sources: &[IpAddr]) -> Vec<IpAd
     shown
 }
 
-/// The address from which the system would send to this host. Connecting a UDP socket sends nothing, and obeys all rules of routing.
+/// Returns the source address that the system would use to reach `host`. Connecting a UDP socket applies all routing rules without sending
+/// anything.
 fn source_towards(host: IpAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if host.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -67,18 +70,18 @@ fn source_towards(host: IpAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip())
 }
 
-/// How traffic of IPv4 leaves this machine.
+/// The route of this machine's outgoing IPv4 traffic.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct WayOut {
-    /// The address from which it is sent.
+    /// The traffic's source address.
     pub(crate) source: Ipv4Addr,
-    /// The router that takes it. `None` for a tunnel that has none, or whose routes are in another table.
+    /// The next-hop router. `None` for a tunnel that has none, or whose routes are in another table.
     pub(crate) gateway: Option<Ipv4Addr>,
-    /// Whether it goes through a tunnel, or by another route than the default one.
+    /// True if the traffic goes through a tunnel, or takes a route other than the default one.
     is_detour: bool,
 }
 
-/// The interface that has the source address of traffic.
+/// The network interface that owns the source address of outgoing traffic.
 struct Exit {
     name: String,
     is_tunnel: bool,
@@ -95,7 +98,8 @@ impl WayOut {
         Some(WayOut::of(&table, source, &Exit { name, is_tunnel: interface.is_p2p() }))
     }
 
-    /// `table` is Linux's main table of routes. OpenVPN adds two half routes to it, and wg-quick and Tailscale pass it by with a rule.
+    /// Finds the outgoing route in `table`, Linux's main routing table. OpenVPN adds two `/1` routes to that table, while wg-quick and
+    /// Tailscale bypass it with a policy rule.
     fn of(table: &str, source: Ipv4Addr, exit: &Exit) -> WayOut {
         let routes = table.lines().filter_map(Route::parse);
         let matching = routes.filter(|route| ANY_IPV4 & route.mask == route.destination);
@@ -114,12 +118,13 @@ impl WayOut {
     }
 }
 
-/// Whether this machine's traffic passes by its own router, as through a VPN. Another machine of the home may then show another address.
+/// Returns true if this machine's traffic bypasses its default route, as with a VPN. Another machine on the same LAN may then have a
+/// different public address.
 pub fn is_tunnelled() -> bool {
     WayOut::now().is_some_and(|way| way.is_detour)
 }
 
-/// A line of Linux's table of IPv4 routes.
+/// One row of Linux's IPv4 routing table.
 struct Route<'a> {
     interface: &'a str,
     destination: Ipv4Addr,

@@ -1,5 +1,5 @@
-//! Sends the queued messages. Each peer and message class has a task that empties its queue while the peer is
-//! connected. Small messages to Phalanx nodes share a stream; all others have one each.
+//! Sends queued messages. Each peer and message class has a task that drains its queue while the peer is connected. Small messages to
+//! Phalanx nodes share a stream, and every other message gets its own.
 
 use std::io;
 use std::sync::Arc;
@@ -23,10 +23,10 @@ use crate::shared_stream::{Accepted, Outcome, SharedStream};
 use crate::streams::{Control, OpenError, is_rejection};
 use crate::ticket_lock::{LockTicket, TicketLock};
 
-/// How often a message is sent, unless the peer is still starting. Peers ignore duplicates.
+/// Maximum attempts to send a message, unless the peer is still starting. Peers ignore duplicates.
 const ATTEMPTS: usize = 3;
 
-/// The pause before a message is sent again to a peer that is still starting.
+/// The delay before resending a message to a peer that is still starting.
 const STARTING_PEER_DELAY: Duration = Duration::from_millis(500);
 
 /// Why a message was not sent.
@@ -53,7 +53,7 @@ impl SendError {
         }
     }
 
-    /// The reason in the metrics.
+    /// Returns the `reason` label for the metric of lost messages.
     fn reason(&self) -> &'static str {
         match self {
             SendError::Unconfirmed => "unconfirmed",
@@ -71,7 +71,7 @@ pub(crate) struct PeerSender {
     pub(crate) class: Class,
     pub(crate) limits: Limits,
     pub(crate) outbox: Arc<Outbox>,
-    /// Large messages in Charon's dialect are written in this order.
+    /// The lock that makes large messages in Charon's encoding go out one at a time, in order.
     pub(crate) write_order: TicketLock,
     pub(crate) control: Control,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
@@ -111,7 +111,7 @@ impl PeerSender {
         }
     }
 
-    /// The next message that has not expired and the peer's session, as soon as there is one and the peer is connected.
+    /// Waits until the peer is connected and an unexpired message is queued. Returns the message and the peer's session number.
     async fn next_message(&self, shared: &mut SharedStream) -> (QueuedMessage, u64) {
         let mut connected = self.connected.clone();
         loop {
@@ -143,7 +143,7 @@ impl PeerSender {
         }
     }
 
-    /// Writes the message to the shared stream. Returns it if it needs a stream of its own.
+    /// Writes the message to the shared stream. Returns the message if it needs its own stream instead.
     async fn write_shared(&self, shared: &mut SharedStream, message: QueuedMessage) -> Option<QueuedMessage> {
         if !message.outgoing.exists_in(shared.encoding()) {
             shared.withhold(message);
@@ -160,7 +160,7 @@ impl PeerSender {
         }
     }
 
-    /// Puts back messages that may not have arrived.
+    /// Requeues messages that may not have arrived.
     fn requeue_messages(&self, messages: impl IntoIterator<Item = QueuedMessage>) {
         for message in messages.into_iter().filter(|message| message.outgoing.is_repeated()) {
             let dropped = self.outbox.push(message, Instant::now());
@@ -168,7 +168,8 @@ impl PeerSender {
         }
     }
 
-    /// Offers a stream for many messages. The peer's answer shows its dialect. `None` if it wants a stream for each message.
+    /// Offers the peer a shared stream. The protocol that it accepts reveals its encoding. Returns `None` if it needs one stream per
+    /// message.
     async fn offer_shared_stream(&self) -> Result<Option<Accepted>, OpenError> {
         let mut protocols: Vec<_> = self.class.shared_protocols().collect();
         if protocols.is_empty() {
@@ -182,14 +183,14 @@ impl PeerSender {
         Ok(Encoding::of_shared(&protocol).map(|encoding| (encoding, stream, counted())))
     }
 
-    /// A place in the order of large messages. The fast dialect has no such order: its votes do not carry the proposal again, and a
-    /// proposal must not wait for a payload or another duty's value.
+    /// Returns a ticket for the write order if the message is large and in Charon's encoding. The fast encoding needs no such order: its
+    /// votes do not repeat the proposal, and a proposal must not wait for a payload or another duty's value.
     fn ticket(&self, message: &QueuedMessage, encoding: Encoding) -> Option<LockTicket> {
         self.write_order.ticket(if encoding == Encoding::Charon { message.outgoing.weight() } else { 0 })
     }
 
-    /// Sends the message on a stream of its own, after the tickets before its own. The ticket is released when the message is written or
-    /// given up. If the session ends, the message returns to the queue, because the peer may read another dialect in the next one.
+    /// Sends the message on its own stream, after all messages with earlier tickets. The ticket is released once the message is written or
+    /// abandoned. If the session ends, the message is requeued, because the peer may use another encoding in the next session.
     async fn deliver(
         &self,
         message: QueuedMessage,
@@ -230,7 +231,7 @@ impl PeerSender {
         }
     }
 
-    /// The pause before the next attempt to send a message. `None` if the message is given up.
+    /// Returns the delay before the next attempt to send a message, or `None` to give up.
     fn retry_delay(
         &self,
         error: &SendError,
@@ -279,7 +280,7 @@ impl PeerSender {
     }
 }
 
-/// The pause before a failed send is tried again (docs/protocol/wire.md 2.4).
+/// The delay before a failed send is retried (docs/protocol/wire.md 2.4).
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Waits until the peer closes the stream, which confirms that it has read the message.

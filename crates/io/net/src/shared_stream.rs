@@ -1,4 +1,4 @@
-//! One stream for many small messages to a Phalanx node. To open and close one for each message costs both sides more than the
+//! A shared stream carries many small messages to a Phalanx node. Opening and closing a stream for each would cost both sides more than the
 //! message itself (docs/protocol/shared-streams.md).
 
 use std::collections::VecDeque;
@@ -14,34 +14,34 @@ use crate::metrics::StreamGuard;
 use crate::outbox::QueuedMessage;
 use crate::streams::OpenError;
 
-/// The largest frame on a shared stream, in bytes. Larger ones have streams of their own, so that they hold up no others.
+/// The largest frame on a shared stream, in bytes. Larger ones get their own streams, so that they do not delay other messages.
 pub(crate) const LARGEST: usize = 16 << 10;
 
-/// The last messages are kept so long after they were written. Pings find out sooner that a connection is dead.
+/// How long written messages are kept for resending. Pings detect a dead connection sooner than this.
 const KEPT: Duration = Duration::from_secs(20);
 
-/// The most messages that are kept.
+/// Maximum number of written messages that are kept for resending.
 const KEPT_MESSAGES: usize = 4096;
 
-/// The pause before the next stream, if one could not be opened or has broken. Statuses must go on before the peer misses two.
+/// The delay before reopening a stream that broke or could not be opened. Status messages must resume before the peer misses two.
 const REOPEN_DELAY: Duration = Duration::from_millis(500);
 
-/// The stream to one peer for one message class.
+/// The state of the shared stream to one peer for one message class.
 #[derive(Default)]
 pub(crate) struct SharedStream {
-    /// The peer's session that the other fields are about.
+    /// The number of the peer session to which the other fields apply.
     session: Option<u64>,
-    /// `None` until the peer has answered an offer in this session.
+    /// The peer's encoding. `None` until it has responded to a stream offer in this session.
     encoding: Option<Encoding>,
-    /// `None` while each message needs a stream of its own.
+    /// The open shared stream. While it is `None`, each message needs its own stream.
     open: Option<Open>,
-    /// When to offer a stream. `None` while one is open, or if the peer wants none.
+    /// When to next offer a shared stream. `None` while one is open, or if the peer does not support them.
     offer_at: Option<Instant>,
-    /// What was written last, oldest first. If the stream breaks, it may not have arrived.
+    /// Recently written messages, oldest first. They are resent if the stream breaks, because they may not have arrived.
     written: VecDeque<(Instant, QueuedMessage)>,
 }
 
-/// A stream that the peer has accepted, and its dialect.
+/// A shared stream that the peer has accepted, with its encoding and its metrics guard.
 pub(crate) type Accepted = (Encoding, Stream, StreamGuard);
 
 struct Open {
@@ -50,7 +50,8 @@ struct Open {
 }
 
 impl SharedStream {
-    /// Whether to offer the peer a stream now. Another program may answer in a new session, so nothing is known of it then.
+    /// Returns true if a shared stream should be offered now. A new session resets what is known about the peer, because it may now be
+    /// running different software.
     pub(crate) fn needs_offer(&mut self, session: u64) -> bool {
         if self.session != Some(session) {
             self.session = Some(session);
@@ -72,7 +73,7 @@ impl SharedStream {
         }
     }
 
-    /// Takes the result of an offer. Returns the messages that may not have arrived before.
+    /// Records the result of a stream offer. Returns the earlier messages that may not have arrived, for resending.
     pub(crate) fn offered(&mut self, result: Result<Option<Accepted>, OpenError>) -> Vec<QueuedMessage> {
         self.offer_at = None;
         match result {
@@ -87,19 +88,20 @@ impl SharedStream {
         self.written.drain(..).map(|(_, message)| message).collect()
     }
 
-    /// The dialect in which to send now. Until the peer has answered, it is the one that every peer reads.
+    /// Returns the encoding in which to send. Until the peer has responded to an offer, this is Charon's, which every peer supports.
     pub(crate) fn encoding(&self) -> Encoding {
         self.encoding.unwrap_or(Encoding::Charon)
     }
 
-    /// Drops a message that does not exist in that dialect, or keeps it for the next offer if the peer has not answered yet.
+    /// Handles a message that the current encoding cannot represent. Keeps it for the next offer if the peer's encoding is still unknown,
+    /// and drops it otherwise.
     pub(crate) fn withhold(&mut self, message: QueuedMessage) {
         if self.encoding.is_none() {
             self.keep(message, Instant::now());
         }
     }
 
-    /// Writes the frame of a small message.
+    /// Writes a small message's frame to the shared stream. The outcome says whether the message needs its own stream instead.
     pub(crate) async fn write(
         &mut self,
         message: QueuedMessage,
@@ -122,9 +124,10 @@ impl SharedStream {
         Outcome::NeedsItsOwn(message)
     }
 
-    /// Waits until the stream breaks, and then gives it up.
+    /// Waits until the stream breaks, and then discards it.
     ///
-    /// A connection can end while another one keeps the session alive. Without this wait, only the next write would show the loss.
+    /// A connection can close while another one keeps the session alive. Without this wait, the loss would go unnoticed until the next
+    /// write.
     pub(crate) async fn broken(&mut self) {
         let Some(open) = &mut self.open else { return std::future::pending().await };
         // The peer never writes to a shared stream, so a read returns only when the stream has ended.
@@ -132,10 +135,10 @@ impl SharedStream {
         self.give_up();
     }
 
-    /// Drops the broken stream and plans the next offer. The written messages are repeated only after that offer.
+    /// Drops the broken stream and schedules the next offer. The written messages are only resent after that offer.
     ///
-    /// If the peer is stopping, its session ends within the pause, and its next session gets the messages. Repeated at once, they would
-    /// reach only the process that stops.
+    /// If the peer is shutting down, its session ends during the delay, and its next session gets the messages. Resent immediately, they
+    /// would only reach the exiting process.
     fn give_up(&mut self) {
         self.open = None;
         self.offer_at = Some(Instant::now() + REOPEN_DELAY);
@@ -153,9 +156,9 @@ impl SharedStream {
     }
 }
 
-/// What became of a message.
+/// The result of trying to write a message to the shared stream.
 pub(crate) enum Outcome {
     Written,
-    /// The message is large, no shared stream is open, or the stream broke under the message.
+    /// The message needs its own stream: it is too large, no shared stream is open, or the stream broke during the write.
     NeedsItsOwn(QueuedMessage),
 }

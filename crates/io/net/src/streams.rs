@@ -1,7 +1,7 @@
-//! The libp2p behaviour for streams. It opens streams in parallel and loses no inbound stream.
+//! The libp2p behaviour for streams. It opens streams in parallel, and never drops an inbound one.
 //!
-//! Each stream carries one message, so a dropped stream may be a lost vote. An inbound stream therefore waits during
-//! its negotiation for a free slot of its peer ([`StreamSlots`]). Meanwhile the multiplexer slows the peer down.
+//! Each stream carries one message, so a dropped stream could be a lost vote. Instead, an inbound stream waits in protocol negotiation
+//! until its peer has a free slot ([`StreamSlots`]), while the multiplexer applies backpressure to the peer.
 
 mod handler;
 mod subprotocols;
@@ -32,18 +32,18 @@ use subprotocols::{Opener, Subprotocols};
 use traffic::Traffic;
 pub(crate) use traffic::TrafficRecorder;
 
-/// A stream that a peer opened, with its slot.
+/// A stream that a peer opened, with the slot that counts it towards the peer's stream limit.
 pub(crate) struct Inbound {
     pub(crate) peer: PeerId,
     pub(crate) protocol: StreamProtocol,
     pub(crate) stream: Stream,
     /// Dropped when the stream is done, which frees the slot for the peer's next stream.
     pub(crate) slot: Slot,
-    /// `None` in a subprotocol, whose messages come too irregularly to replace pings.
+    /// Records arriving messages as signs of life. `None` in a subprotocol, whose messages are too irregular to replace pings.
     pub(crate) traffic: Option<TrafficRecorder>,
 }
 
-/// One of the streams that a peer may have open to this node.
+/// A permit for one of the limited number of streams that a peer may have open to this node.
 pub(crate) struct Slot {
     _own: OwnedSemaphorePermit,
     _of_all_subprotocols: Option<OwnedSemaphorePermit>,
@@ -74,7 +74,7 @@ pub(crate) fn is_rejection(error: &std::io::Error) -> bool {
 #[derive(Debug)]
 pub(crate) struct OpenRequest {
     pub(crate) protocols: Vec<StreamProtocol>,
-    /// Whether the stream may go to a node with other key shares.
+    /// Whether the stream may use a recovery link, which leads to a node with different key shares.
     pub(crate) uses_recovery_link: bool,
     pub(crate) reply: oneshot::Sender<Result<(StreamProtocol, Stream), OpenError>>,
 }
@@ -87,7 +87,7 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// Opens streams to these peers in a subprotocol, on the same connections.
+    /// Returns a `Control` that opens streams to `peers` in the subprotocol `name`, over the same connections.
     pub(crate) fn in_subprotocol(
         &self,
         name: &str,
@@ -97,15 +97,15 @@ impl Control {
         Control { subprotocol: Some(Arc::new(Opener::new(name, peers, deadline))), ..self.clone() }
     }
 
-    /// Sets whether streams also go to peers with other key shares.
+    /// Sets whether streams may also use recovery links, which lead to peers with different key shares.
     pub(crate) fn with_recovery_links(self, has_recovery_links: bool) -> Control {
         Control { has_recovery_links, ..self }
     }
 
     /// Opens a stream to a connected peer, offering `protocols` in order.
     ///
-    /// A single protocol is negotiated without an extra round trip, together with the first bytes written. A refusal
-    /// then shows when the stream is read. In a subprotocol, the peer has accepted the stream when this returns.
+    /// A single protocol is negotiated together with the first bytes written, without an extra round trip. A rejection then only shows up
+    /// when the stream is read. In a subprotocol, the peer has already accepted the stream when this returns.
     pub(crate) async fn open(
         &self,
         peer: PeerId,
@@ -174,16 +174,17 @@ pub(crate) struct Behaviour {
     requests: mpsc::Receiver<(PeerId, OpenRequest)>,
     /// The connection on which streams to each peer are opened.
     chosen: BTreeMap<PeerId, ConnectionId>,
-    /// The same for each peer's node with other key shares.
+    /// The connection for recovery streams to each peer's node with different key shares.
     recovery_links: BTreeMap<PeerId, ConnectionId>,
     pub(crate) traffic: Traffic,
 }
 
-/// Requests for streams that wait for the swarm task. It handles them in every iteration of its loop.
+/// Capacity of the queue of requests to open streams. The swarm task handles them in every iteration of its loop.
 const OPEN_REQUESTS: usize = 256;
 
 impl Behaviour {
-    /// A behaviour that serves `protocols` to `peers`. Inbound streams come out of the receiver.
+    /// Creates a behaviour that serves `protocols` to `peers`. Also returns a `Control` for opening streams, and a receiver of inbound
+    /// streams.
     pub(crate) fn new(
         protocols: Vec<StreamProtocol>,
         peers: &[PeerId],
@@ -212,7 +213,7 @@ impl Behaviour {
     }
 
     fn handler(&self, peer: PeerId, connection: ConnectionId) -> Handler {
-        // Guests and relays outside the cluster are connected too. They can only ask for a subprotocol, which knows its peers.
+        // Guests and relays outside the cluster are connected too. They can only request a subprotocol, which checks its own peer list.
         let protocols = if self.slots.0.contains_key(&peer) {
             Arc::clone(&self.protocols)
         } else {
@@ -229,7 +230,7 @@ impl Behaviour {
         )
     }
 
-    /// Opens further streams to the peer on this connection, or on none.
+    /// Sets the connection on which new streams to the peer are opened. `None` clears it.
     pub(crate) fn choose(&mut self, peer: PeerId, connection: Option<ConnectionId>) {
         match connection {
             Some(connection) => self.chosen.insert(peer, connection),
@@ -237,7 +238,7 @@ impl Behaviour {
         };
     }
 
-    /// The same for the streams that may go to the peer's node with other key shares.
+    /// Sets the connection for recovery streams to the peer's node with different key shares. `None` clears it.
     pub(crate) fn choose_recovery_link(&mut self, peer: PeerId, connection: Option<ConnectionId>) {
         match connection {
             Some(connection) => self.recovery_links.insert(peer, connection),

@@ -1,4 +1,5 @@
-//! Subprotocols: further hosts on the connections of a running one (docs/protocol/lanes.md).
+//! Subprotocols let additional hosts, such as a ceremony's, share the connections of a running host, their *carrier*
+//! (docs/protocol/lanes.md).
 
 use std::collections::BTreeMap;
 
@@ -13,20 +14,20 @@ use crate::mapping::Mapping;
 use crate::streams::{Control, Inbound};
 use crate::visitors::Visitors;
 
-/// Subprotocols that are open on one host at once.
+/// Maximum number of subprotocols open on one host.
 pub(crate) const MAX_SUBPROTOCOLS: usize = 32;
-/// Peers of these subprotocols that are not in the cluster.
+/// Maximum number of guests per host. Guests are subprotocol peers that are not in the cluster.
 pub(crate) const MAX_GUESTS: usize = 32;
-/// Characters of a subprotocol's name.
+/// Maximum length of a subprotocol's name.
 const MAX_NAME: usize = 80;
 
-/// Keeps the streams of a host apart from those of other hosts on the same connections.
+/// A named channel that separates one host's streams from those of other hosts on the same connections.
 #[derive(Clone)]
 pub struct Subprotocol {
-    /// The same at all peers: 1 to 80 characters of `a-z`, `0-9`, `/` and `-`.
+    /// The name, which must be identical on all peers: 1 to 80 characters from `a-z`, `0-9`, `/` and `-`.
     pub name: String,
-    /// The running host whose key and connections are used. The subprotocol's own `listen`, `external`, `relays` and `refused` are
-    /// then ignored. `None`: the host has connections of its own, as that of a newcomer.
+    /// The running host whose key and connections are used. The subprotocol's own `listen`, `external`, `relays` and `refused` are then
+    /// ignored. If `None`, the host opens its own connections, as a joining operator's host does.
     pub carrier: Option<Carrier>,
 }
 
@@ -41,7 +42,7 @@ impl Subprotocol {
     }
 }
 
-/// The connections of a running host. It does not keep that host running.
+/// A handle to a running host's connections, on which other hosts can open subprotocols. It does not keep that host running.
 #[derive(Clone)]
 pub struct Carrier {
     pub(crate) id: PeerId,
@@ -53,7 +54,7 @@ pub struct Carrier {
     pub(crate) has_recovery_links: bool,
 }
 
-/// What a carrier asks of the task that owns the connections.
+/// A request from a `Carrier` to the driver task, which owns the connections.
 pub(crate) enum Request {
     Open(Opening, oneshot::Sender<Result<mpsc::Receiver<Inbound>, Error>>),
     Addresses(PeerIndex, oneshot::Sender<Vec<Multiaddr>>),
@@ -62,7 +63,7 @@ pub(crate) enum Request {
     Snapshot(oneshot::Sender<AddressSnapshot>),
 }
 
-/// A subprotocol, as its carrier knows it.
+/// The driver's record of a subprotocol: its name, its protocols, its peers and its channels.
 pub(crate) struct Opening {
     pub(crate) name: String,
     pub(crate) protocols: Vec<StreamProtocol>,
@@ -70,48 +71,48 @@ pub(crate) struct Opening {
     pub(crate) peers: BTreeMap<PeerId, (PeerIndex, Vec<Multiaddr>)>,
     /// See [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
-    /// Gets the sessions of the connected peers, by their indices in the subprotocol.
+    /// Publishes the session numbers of the connected peers, keyed by their indices in the subprotocol.
     pub(crate) connected: watch::Sender<BTreeMap<PeerIndex, u64>>,
-    /// Closes the subprotocol.
+    /// Cancelling this token closes the subprotocol.
     pub(crate) shutdown: CancellationToken,
 }
 
 impl Carrier {
-    /// The addresses that are listened on, with the real ports.
+    /// Returns the listen addresses, with the ports that were actually bound.
     pub fn listening(&self) -> Vec<Multiaddr> {
         self.listening.clone()
     }
 
-    /// The carrier of a subprotocol in which peers with other key shares count as connected too (docs/protocol/recovery.md).
+    /// Returns a carrier whose subprotocols also treat peers with different key shares as connected (docs/protocol/recovery.md).
     pub fn with_recovery_links(self) -> Carrier {
         Carrier { has_recovery_links: true, ..self }
     }
 
-    /// Lets this identity visit the subprotocols that are opened with it from now on.
+    /// Allows this peer ID to connect briefly as a visitor, and to use any subprotocol opened from now on that lists it as a peer.
     pub fn admit_visitor(&self, id: PeerId) {
         self.visitors.add(id, tokio::time::Instant::now());
     }
 
-    /// Where a peer of the cluster may be dialled: its configured addresses, then those that it announced. None after the
-    /// host has stopped.
+    /// Returns the addresses at which a cluster peer can be dialled: the configured ones, then the announced ones. Empty after the host has
+    /// stopped.
     pub async fn addresses_of(&self, peer: PeerIndex) -> Vec<String> {
         let addresses = self.request(|reply| Request::Addresses(peer, reply)).await;
         addresses.iter().flatten().map(Multiaddr::to_string).collect()
     }
 
-    /// Announces the addresses that the router gives this node from now on.
+    /// Makes the host track the router's port mapping, and announce the addresses that result from it.
     pub async fn follow(&self, mapping: watch::Receiver<Mapping>) {
         // It fails only after the host has stopped.
         let _ = self.requests.send(Request::Follow(mapping)).await;
     }
 
-    /// Dials a peer also at addresses that an earlier run has learned, until it announces others.
+    /// Adds addresses for a peer that were learned in an earlier run. They are dialled until the peer announces others.
     pub async fn recall(&self, peer: PeerIndex, addresses: Vec<Multiaddr>) {
         // It fails only after the host has stopped.
         let _ = self.requests.send(Request::Recall(peer, addresses)).await;
     }
 
-    /// What the host knows of addresses and ways now. `None` after it has stopped.
+    /// Returns a snapshot of the host's known addresses and routes, or `None` after it has stopped.
     pub async fn address_snapshot(&self) -> Option<AddressSnapshot> {
         self.request(Request::Snapshot).await
     }

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use futures::FutureExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Messages of at least this size are written one after another. In parallel, all of them would arrive as late as the
-/// last. A proposal must arrive before the votes for it, which carry it again (docs/protocol/wire.md 4.1).
+/// Messages of at least this size are written one at a time. Sent in parallel, they would all arrive as late as the last one. A proposal
+/// must arrive before the votes for it, which repeat it (docs/protocol/wire.md 4.1).
 pub(crate) const LARGE: usize = 128 << 10;
 
-/// Clones share the lock.
+/// A fair lock that is granted in the order in which tickets were issued. Clones share the lock.
 #[derive(Clone)]
 pub(crate) struct TicketLock(Arc<Semaphore>);
 
-/// A place in the order of the lock. Dropping it releases the lock or gives up the place.
+/// A position in the lock's queue. Dropping it releases the lock, or leaves the queue.
 pub(crate) struct LockTicket(State);
 
 enum State {
@@ -29,7 +29,7 @@ impl TicketLock {
         TicketLock(Arc::new(Semaphore::new(1)))
     }
 
-    /// The next ticket, if a message of this size is large.
+    /// Issues the next ticket if `bytes` is at least `LARGE`. Smaller messages need none.
     pub(crate) fn ticket(&self, bytes: usize) -> Option<LockTicket> {
         if bytes >= LARGE { Some(self.next()) } else { None }
     }

@@ -14,16 +14,16 @@ use tokio::time::Instant;
 use crate::address::is_circuit;
 use crate::name_lookup::UNRESOLVED;
 
-/// Warn about a disconnected peer after this time. A restart is quicker.
+/// How long a peer may be disconnected before a warning is logged. A restart takes less than this.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(60);
 
-/// Warn sooner if the configuration is wrong, but not because of one lost DNS answer.
+/// The shorter warning delay when dial errors point to a misconfiguration. It is still long enough to ride out one lost DNS response.
 const MISCONFIGURED_AFTER: Duration = Duration::from_secs(15);
 
-/// Pause between two warnings about the same peer.
+/// The interval between repeated warnings about the same peer.
 const REMIND_EVERY: Duration = Duration::from_secs(3600);
 
-/// The disconnected peers.
+/// Tracks each disconnected peer's outage: when it started, why dials fail, and when it was last logged.
 #[derive(Debug, Default)]
 pub(crate) struct UnreachablePeers(BTreeMap<PeerIndex, Outage>);
 
@@ -98,18 +98,18 @@ impl Outage {
 }
 
 impl UnreachablePeers {
-    /// The peer is not connected.
+    /// Records the start of a peer's outage, unless one is already being tracked.
     pub(crate) fn disconnected(&mut self, peer: PeerIndex, now: Instant) {
         self.0.entry(peer).or_insert(Outage { since: now, causes: BTreeMap::new(), warned_at: None });
     }
 
-    /// The peer is connected. Returns how long it was disconnected, if a warning was logged.
+    /// Records that the peer is connected. If a warning was logged about its outage, returns the outage's duration.
     pub(crate) fn connected(&mut self, peer: PeerIndex, now: Instant) -> Option<Duration> {
         let outage = self.0.remove(&peer)?;
         outage.warned_at.map(|_| now - outage.since)
     }
 
-    /// A dial of the peer failed.
+    /// Records why a dial to the peer failed, for the next warning.
     pub(crate) fn dial_failed(&mut self, peer: PeerIndex, error: &DialError) {
         let Some(outage) = self.0.get_mut(&peer) else { return };
         let causes: Vec<(Multiaddr, Cause)> = match error {
@@ -129,7 +129,7 @@ impl UnreachablePeers {
         }
     }
 
-    /// The swarm does not dial these addresses of the peer, because this node listens on them.
+    /// Records that the swarm skipped these addresses of the peer, because this node itself listens on them.
     pub(crate) fn only_own_addresses(&mut self, peer: PeerIndex, addresses: &[Multiaddr]) {
         if let Some(outage) = self.0.get_mut(&peer) {
             outage.causes = addresses.iter().map(|address| (plain(address), Cause::OwnKey)).collect();
@@ -184,7 +184,7 @@ fn cause(address: &Multiaddr, error: &(dyn Error + 'static)) -> Cause {
     }
 }
 
-/// A library's error text as one short line for the log.
+/// Collapses a library's error message to one short line for the log.
 pub(crate) fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(200).collect()
 }

@@ -1,7 +1,7 @@
-//! Nodes that may connect for a short time to ask questions in a subprotocol (docs/protocol/recovery.md).
+//! Visitors: nodes that may connect briefly to send queries in a subprotocol (docs/protocol/recovery.md).
 //!
-//! A visitor has an identity of its own, so it is never taken for the peer with the same node key, which may run at the same time. Unlike
-//! a guest it is not dialled, and gets no relay.
+//! A visitor has its own peer ID, so it is never mistaken for the peer with the same node key, which may be running at the same time.
+//! Unlike a guest, it is never dialled, and cannot use this node as a relay.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,24 +14,24 @@ use tokio::time::Instant;
 
 use crate::rate_limit::RateLimiter;
 
-/// How long a visit may last. That is enough for the lock of 10,000 validators.
+/// Maximum lifetime of a visitor's connection. It is long enough to transfer a lock with 10,000 validators.
 const LONGEST_VISIT: Duration = Duration::from_secs(300);
 
-/// The connections of one visitor. It dials directly and through a relay at once.
+/// Maximum connections per visitor, which dials directly and through a relay at the same time.
 const CONNECTIONS: usize = 2;
 
-/// Its new connections in the long run, and at once.
+/// The rate limit and burst for one visitor's new connections.
 const PER_SECOND: u32 = 1;
 const BURST: u32 = 8;
 
-/// The visitors of one host. Clones share them.
+/// The peer IDs that may connect to a host as visitors, with their rate limits and connections. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct Visitors(Arc<Mutex<BTreeMap<PeerId, Visitor>>>);
 
 struct Visitor {
     rate: RateLimiter,
     refused_until: Instant,
-    /// Its latest connections, each with its end. They may have closed earlier.
+    /// The visitor's latest connections, each with its expiry time. Some may already be closed.
     connections: Vec<(ConnectionId, Instant)>,
 }
 
@@ -45,14 +45,15 @@ impl Visitors {
         self.0.lock().contains_key(id)
     }
 
-    /// Whether this is a visitor that may connect now. Refused attempts do not count, so the end of a flood ends its effect.
+    /// Returns true if `id` is a visitor and is within its connection rate limit. Rejected attempts do not count, so a flood has no lasting
+    /// effect.
     pub(crate) fn admit(&self, id: &PeerId, now: Instant) -> bool {
         let mut all = self.0.lock();
         let admitted = all.get_mut(id).filter(|visitor| now >= visitor.refused_until);
         admitted.map(|visitor| visitor.refused_until = now + visitor.rate.take(0, now)).is_some()
     }
 
-    /// Notes a connection, and returns the one that has to make room for it.
+    /// Records a visitor's new connection. If that exceeds the limit, returns the oldest connection, which must be closed.
     pub(crate) fn connected(
         &self,
         id: &PeerId,
@@ -69,12 +70,12 @@ impl Visitors {
         Some(oldest)
     }
 
-    /// When the next visit is over.
+    /// Returns when the next visitor connection expires.
     pub(crate) fn next_end(&self) -> Option<Instant> {
         self.0.lock().values().filter_map(|visitor| Some(visitor.connections.first()?.1)).min()
     }
 
-    /// The connections whose time is over.
+    /// Removes and returns the expired visitor connections.
     pub(crate) fn take_ended(&self, now: Instant) -> Vec<ConnectionId> {
         let mut all = self.0.lock();
         let ended =

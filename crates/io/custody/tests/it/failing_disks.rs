@@ -1,5 +1,5 @@
-//! Every request to a custody in every state of its disk, also after the end of a failure. What the custody may do afterwards follows
-//! from its answers alone.
+//! Tests every custody request in every disk state, including after a disk failure has ended. What the custody may do afterwards is derived
+//! from its responses alone.
 
 use std::sync::{Arc, Mutex};
 
@@ -188,7 +188,7 @@ async fn what_a_custody_was_given_or_has_confirmed_holds_through_every_failure_o
             binding.require_kept(&custody, &what).await;
             assert!(permits(&custody, vote(5, 10, 1)).await, "{what}: signing does not resume");
             custody.close().await;
-            // The next process is told anew which validators are slashed.
+            // The list of slashed validators is sent again to the next process.
             binding.0.retain(|operation| *operation != Operation::SetSlashed);
             binding.require_kept(&disk.start(), &format!("{what}, after a restart")).await;
         }

@@ -1,4 +1,4 @@
-//! Errors about files tell the operator what to do.
+//! Tests that file errors include advice for the operator.
 
 use std::io::{self, ErrorKind};
 

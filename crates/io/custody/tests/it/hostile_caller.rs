@@ -1,4 +1,5 @@
-//! Seeded sequences of every call that a handle has, with lies wherever a caller can lie. The signatures are judged without the ledger.
+//! Runs seeded sequences of all custody handle calls, with false arguments wherever a caller can lie. The resulting signatures are checked
+//! independently of the ledger.
 
 use std::sync::Arc;
 

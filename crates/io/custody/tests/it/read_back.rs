@@ -1,4 +1,4 @@
-//! Whatever a ledger has been told, in whatever order, its file gives the same ledger back.
+//! Tests that reopening a ledger's file restores the same ledger after any sequence of operations.
 
 use custody::SqliteStore;
 use eth::{Epoch, Slot};

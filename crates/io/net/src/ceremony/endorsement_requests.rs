@@ -1,4 +1,4 @@
-//! Requests of peers for endorsements that wait for the ceremony's answer: at most one for each peer and topic.
+//! Tracks peers' endorsement requests until the ceremony responds to them. At most one is pending per peer and topic.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ struct Requests {
 }
 
 impl EndorsementRequests {
-    /// Adds a request. An earlier one of the same peer and topic is dropped without an answer.
+    /// Registers a request. An earlier request with the same peer and topic is dropped without a response.
     pub(crate) fn take(&self, from: PeerIndex, topic: Topic) -> (RequestId, oneshot::Receiver<Signature>) {
         let mut requests = self.lock();
         let request_id = RequestId(requests.next);

@@ -1,4 +1,4 @@
-//! The network of a running ceremony.
+//! The ceremony's host: starts the network tasks, and gives the node a handle to them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +35,7 @@ use crate::protocol::peer_info::LocalPeerInfo;
 use crate::rate_limit::RateLimiters;
 use crate::streams::{self, Control, Inbound};
 
-/// A running network. Clones share it; it ends with [`Host::leave`] or when the last clone is dropped.
+/// A handle to a ceremony's running network. Clones share the network, which stops on [`Host::leave`] or when the last clone is dropped.
 #[derive(Clone)]
 pub struct Host(Arc<Shared>);
 
@@ -58,18 +58,17 @@ impl Drop for Shared {
     }
 }
 
-/// Events in the channel to the node. The inbox keeps messages that wait longer, because there a newer message replaces
-/// an older one.
+/// Capacity of the event channel to the node. Further messages wait in the inbox, where a newer message replaces an older one.
 const EVENTS: usize = 64;
-/// The longest pause before a disconnected peer is dialled again. Short, because operators wait for the ceremony.
+/// Maximum backoff before redialling a disconnected peer. It is short because the operators are waiting for the ceremony.
 const REDIAL_CAP: Duration = Duration::from_secs(1);
 
 impl Host {
-    /// Listens and connects to the peers. The receiver gets what happens.
+    /// Starts listening and dialling the peers. Returns the host and a receiver for its events.
     ///
     /// # Errors
-    /// When the peers, the key or the limits contradict each other, or an address cannot be listened on. A peer that
-    /// cannot be reached is not an error; it is dialled until it connects.
+    /// Fails if the peers, the key or the limits are inconsistent, or if listening on an address fails. An unreachable peer is not an
+    /// error; it is redialled until it connects.
     pub async fn start(mut config: Config) -> Result<(Host, mpsc::Receiver<Event>), Error> {
         let shutdown = CancellationToken::new();
         let tasks = TaskTracker::new();
@@ -129,12 +128,12 @@ impl Host {
         Ok((Host(Arc::new(shared)), node))
     }
 
-    /// The addresses that are listened on, with the real ports.
+    /// Returns the listen addresses, with the ports that were actually bound.
     pub fn listening(&self) -> &[Multiaddr] {
         &self.0.listening
     }
 
-    /// The name of a peer in logs; the same on every node. Empty for a position outside the ceremony.
+    /// Returns a peer's name for logs, which is the same on every node. Empty if no participant has this index.
     pub fn peer_name(&self, peer: PeerIndex) -> &str {
         self.0.peer_map.name(peer)
     }
@@ -144,10 +143,9 @@ impl Host {
         &self.0.codec
     }
 
-    /// Sends what an output of the ceremony has for peers. Outputs for the node itself are ignored.
+    /// Sends a ceremony output to the peers that it is meant for. Outputs for the node itself are ignored.
     ///
-    /// A message is repeated until the peer has read it or disconnects. The ceremony sends it again when it learns that
-    /// the peer has joined.
+    /// A message is retried until the peer reads it or disconnects. The ceremony resends it when it learns that the peer has joined.
     pub fn send(&self, output: &Output) {
         match output {
             Output::Step(step) => self.0.status.send_modify(|status| status.step = *step),
@@ -162,13 +160,13 @@ impl Host {
         }
     }
 
-    /// Sets the changed registrations that peers get when they ask. Until then their requests wait.
+    /// Sets the updated builder registrations that this node serves to peers. Their requests wait until this is called.
     pub fn offer_registrations(&self, registrations: &[SignedValidatorRegistration]) {
         self.0.registrations.offer(registrations);
     }
 
-    /// Asks a peer for its changed registrations, which are not verified. `None` if it has more than `most`, does not answer
-    /// in time, or runs a program without this protocol.
+    /// Requests a peer's updated builder registrations, without verifying them. Returns `None` if the peer has more than `most`, times out,
+    /// or does not support this protocol.
     pub async fn registrations_of(
         &self,
         peer: PeerIndex,
@@ -177,15 +175,14 @@ impl Host {
         self.0.registrations.request(peer, most).await
     }
 
-    /// Aborts the ceremony for all operators: from now on this node answers every report with the reason.
+    /// Aborts the ceremony for all operators. From now on, this node responds to every sync report with the reason `why`.
     pub fn give_up(&self, why: &str) {
         let why = if why.is_empty() { "the key ceremony was aborted" } else { why };
         self.0.status.send_modify(|status| status.abort_reason = Some(why.to_owned()));
     }
 
-    /// Tells all peers that this node is done, waits at most `max_wait` until they are done too or know why we aborted,
-    /// and shuts down. With a `max_wait` of zero it shuts down at once, as if the node had been killed: peers then wait
-    /// for it to return.
+    /// Notifies all peers that this node is done, waits up to `max_wait` until they are done too or know why we aborted, and shuts down.
+    /// With a `max_wait` of zero, it shuts down immediately, as if the node had been killed. Peers then wait for it to return.
     pub async fn leave(&self, max_wait: Duration) {
         if !max_wait.is_zero() {
             self.wait_until_peers_leave(max_wait).await;
@@ -204,7 +201,7 @@ impl Host {
     }
 }
 
-/// What the tasks that serve peers share.
+/// The state shared by the ceremony's network tasks.
 struct TaskContext {
     config: Config,
     peer_map: Arc<PeerMap>,
@@ -220,7 +217,7 @@ struct TaskContext {
 }
 
 impl TaskContext {
-    /// Starts to send reports to every peer.
+    /// Spawns one task per peer that sends this node's sync reports.
     fn report(&self) {
         let signature = key_pair(&self.config.host.key).sign(&self.config.definition_hash);
         let header = ReportHeader {

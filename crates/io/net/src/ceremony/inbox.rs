@@ -1,6 +1,6 @@
-//! Received messages that wait for the node. A newer message replaces an older one of the same peer, channel and
-//! subject, except on channels with a message for each validator. Peers are served in turn, and the budget of each
-//! limits its waiting messages.
+//! The queue of received ceremony messages that the node has not read yet. A newer message replaces an older one with the same peer,
+//! channel and subject, except on channels that carry one message per validator. Peers are served round-robin, and each peer's byte budget
+//! limits its queued messages.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -20,7 +20,7 @@ pub(crate) struct Inbox {
 
 #[derive(Default)]
 struct Waiting {
-    /// Each message with its share of the peer's budget. The number orders messages with the same key.
+    /// The queued messages, each with its reservation in the peer's byte budget. The `u64` orders messages with the same key.
     messages: BTreeMap<(QueueKey, u64), (IncomingMessage, OwnedSemaphorePermit)>,
     /// How many messages have been received.
     count: u64,
@@ -58,7 +58,7 @@ impl Waiting {
         self.messages.insert((key, number), incoming);
     }
 
-    /// The first message of the next key.
+    /// Removes and returns the oldest message of the next key, in round-robin order.
     fn take(&mut self) -> Option<(IncomingMessage, OwnedSemaphorePermit)> {
         let after = |last| self.messages.range((Excluded((last, u64::MAX)), Unbounded)).next();
         let next = *self.last.and_then(after).or(self.messages.first_key_value())?.0;

@@ -18,15 +18,15 @@ use crate::peer_map::PeerMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerState {
     pub(crate) is_connected: bool,
-    /// The session in which the peer sends reports to us.
+    /// The session ID of the stream on which the peer sends us sync reports.
     pub(crate) reports: Option<u64>,
-    /// The session in which the peer accepts our reports.
+    /// The session ID of the stream on which the peer accepts our sync reports.
     pub(crate) responses: Option<u64>,
     /// Whether the peer's last report was for this ceremony.
     pub(crate) is_admitted: bool,
-    /// The step it reported last.
+    /// The ceremony step that the peer last reported.
     pub(crate) step: u64,
-    /// Its nickname and version.
+    /// The peer's nickname and version.
     pub(crate) name: Option<(String, String)>,
     /// Why the peer does not take part in this ceremony.
     pub(crate) rejection: Option<String>,
@@ -40,7 +40,7 @@ pub(crate) struct PeerState {
 }
 
 impl PeerState {
-    /// The sessions of both directions, if it takes part.
+    /// Returns the session IDs of the inbound and outbound sync streams, or `None` if the peer has not joined.
     pub(crate) fn session(&self) -> Option<(u64, u64)> {
         self.reports.zip(self.responses)
     }
@@ -63,7 +63,7 @@ impl PeerState {
 /// The states of all peers.
 pub(crate) type PeerStates = BTreeMap<PeerIndex, PeerState>;
 
-/// Clones share the table.
+/// The ceremony state of every peer, which tasks can update and watch. Clones share the table.
 #[derive(Clone)]
 pub(crate) struct PeerTable {
     peer_states: watch::Sender<PeerStates>,
@@ -105,7 +105,7 @@ impl PeerTable {
 /// messages.
 const LARGE: usize = 64 << 10;
 
-/// Sends changes and messages to the node until the receiver is dropped.
+/// Forwards peer state changes and inbox messages to the node as events, until the receiver is dropped.
 pub(crate) async fn forward_events(peers: PeerTable, inbox: Arc<Inbox>, node: mpsc::Sender<Event>) {
     let mut peer_states = peers.watch();
     let mut known = PeerStates::new();

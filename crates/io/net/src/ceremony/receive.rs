@@ -1,4 +1,4 @@
-//! Serves the streams of peers in a ceremony. Each carries one message, or all reports of the peer.
+//! Handles inbound streams during a ceremony. Each stream carries either one message or all of a peer's sync reports.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,11 +22,11 @@ use crate::protocol::peer_info::{self, LocalPeerInfo};
 use crate::rate_limit::RateLimiters;
 use crate::streams::Inbound;
 
-/// How long a message may take to arrive and, if it is a request, to be answered (docs/protocol/wire.md 2.4).
+/// Timeout for receiving a message and, if it is a request, responding to it (docs/protocol/wire.md 2.4).
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The rate and burst of messages from one peer; 64 KiB count as one more. A ceremony has a dozen messages and repeats
-/// them when a peer reconnects. Messages per validator are counted separately.
+/// The rate limit and burst for one peer's messages. Every 64 KiB counts as an extra message. A ceremony has about a dozen messages, and
+/// resends them when a peer reconnects. Per-validator messages have a separate limit.
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 1000;
 
@@ -48,7 +48,7 @@ pub(crate) struct CeremonyReceiver {
     pub(crate) frame_limit: usize,
     pub(crate) budgets: BTreeMap<PeerIndex, Budget>,
     pub(crate) rates: RateLimiters,
-    /// For messages of [`Subject::PerValidator`].
+    /// The separate rate limiters for [`Subject::PerValidator`] messages.
     pub(crate) validator_rates: RateLimiters,
     pub(crate) sync_server: SyncServer,
     pub(crate) local_info: LocalPeerInfo,
@@ -58,7 +58,7 @@ pub(crate) struct CeremonyReceiver {
     pub(crate) registrations: Arc<RegistrationExchange>,
 }
 
-/// All protocols that are served.
+/// Returns all protocols on which a ceremony accepts inbound streams.
 pub(crate) fn protocols(charon_version: CharonVersion) -> Vec<StreamProtocol> {
     let channels = OPENED.map(|channel| StreamProtocol::new(charon_version.protocol(channel)));
     [sync::PROTOCOL, registrations::PROTOCOL, Class::PeerInfo.protocol()]
@@ -77,7 +77,7 @@ impl CeremonyReceiver {
             self.sync_server.serve(from, &mut stream).await;
         } else if protocol == registrations::PROTOCOL {
             self.rates.wait(from, 0).await;
-            // After a failure the peer asks again, or does without this node's answer.
+            // After a failure, the peer retries or continues without this node's response.
             let _ = timeout(TIMEOUT, self.registrations.respond(&mut stream)).await;
         } else if let Some(channel) = channel {
             let receiving = timeout(TIMEOUT, self.receive(from, channel, &mut stream));
@@ -85,7 +85,7 @@ impl CeremonyReceiver {
                 tracing::debug!(peer = self.peer_map.name(from), ?channel, %why, "Dropped message");
             }
         } else {
-            // A timeout only means that the peer does not read the answer.
+            // A timeout only means that the peer is not reading the response.
             let _ = timeout(TIMEOUT, peer_info::respond(&self.local_info, &mut stream)).await;
         }
         drop(slot);
@@ -116,7 +116,7 @@ impl CeremonyReceiver {
             }
             _ => self.inbox.put(incoming, reserved),
         }
-        // Closing tells the peer that its message was read. A failure means that the peer is gone.
+        // Closing the stream signals that the message was read. A failure means that the peer is gone.
         let _ = stream.close().await;
         Ok(())
     }

@@ -1,6 +1,6 @@
-//! Hands over the changed registrations of a cluster while it is changed (docs/protocol/registrations.md).
+//! Exchanges a cluster's updated builder registrations during a ceremony that changes the cluster (docs/protocol/registrations.md).
 //!
-//! This is apart from the messages of the ceremony, so that Charon and earlier releases can take part without it.
+//! This protocol is separate from the ceremony's messages, so that Charon and earlier releases can take part without it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,18 +21,18 @@ use crate::streams::Control;
 
 pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/dkg/registrations/1.0.0");
 
-/// How long a peer may take to connect and to answer.
+/// Timeout for a peer to connect and respond.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How often a peer is asked. A program that lacks the protocol may refuse it in a way that looks like a broken stream.
+/// Maximum number of requests to one peer. A peer without this protocol may reject it in a way that looks like a broken stream.
 const ATTEMPTS: usize = 3;
 
-/// Both sides of the protocol.
+/// The client and server of the protocol that exchanges updated builder registrations.
 pub(crate) struct RegistrationExchange {
     pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) control: Control,
     pub(crate) peers: PeerTable,
-    /// This node's answer, once it has one.
+    /// The encoded registrations that this node serves, or `None` until they are set.
     pub(crate) offered: watch::Sender<Option<Frame>>,
 }
 
@@ -41,7 +41,7 @@ impl RegistrationExchange {
         self.offered.send_replace(Some(Frame::new(&encode(registrations))));
     }
 
-    /// Answers a request, which is an empty message. `None` if the stream fails.
+    /// Reads a request, which is an empty message, and responds with this node's registrations. Returns `None` if the stream fails.
     pub(crate) async fn respond(&self, stream: &mut Stream) -> Option<()> {
         read(stream, 0).await?;
         let offered = self.offered.subscribe().wait_for(Option::is_some).await.ok()?.clone()?;

@@ -1,4 +1,4 @@
-//! Sends the messages of a ceremony. Each is repeated until the peer has read it or disconnects.
+//! Sends ceremony messages. Each is retried until the peer reads it or disconnects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,14 +22,12 @@ use crate::peer_map::PeerMap;
 use crate::send::{RETRY_DELAY, SendError, read_to_end, stream_error};
 use crate::streams::Control;
 
-/// How long a peer may take to read a message and answer it. Charon's nodes take up to a minute (docs/protocol/wire.md
-/// 2.4).
+/// Timeout for a peer to read a message and respond. Charon nodes take up to a minute (docs/protocol/wire.md 2.4).
 const TIMEOUT: Duration = Duration::from_secs(62);
-/// Messages per peer sent in parallel on channels with a message for each validator. The peer has far more slots. The
-/// messages arrive in any order, but Charon's nodes only get those of the next validator when they are done with the
-/// last one.
+/// Maximum number of per-validator messages in flight to one peer, far below the peer's stream limit. They may arrive in any order, but
+/// Charon nodes only get the next validator's messages once they have finished with the previous validator.
 const PARALLEL: usize = 32;
-/// Bytes of the largest endorsement.
+/// Maximum size of an endorsement response.
 const MAX_RESPONSE_BYTES: usize = 1 << 10;
 
 #[derive(Clone)]
@@ -43,9 +41,9 @@ pub(crate) struct Shared {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) tasks: TaskTracker,
     pub(crate) shutdown: CancellationToken,
-    /// `send` may be called from a thread outside the runtime.
+    /// The runtime for delivery tasks, stored because `send` may be called from a thread outside it.
     pub(crate) runtime: Handle,
-    /// Cancels the last message of each subject, when a newer one replaces it.
+    /// A cancellation token for each subject's latest message, used when a newer message replaces it.
     pub(crate) in_flight: Mutex<BTreeMap<(PeerIndex, Channel, Subject), CancellationToken>>,
     /// Limits the parallel messages of [`Subject::PerValidator`] to each peer.
     pub(crate) slots: BTreeMap<PeerIndex, Semaphore>,
@@ -60,11 +58,10 @@ impl CeremonySender {
         CeremonySender(Arc::new(shared))
     }
 
-    /// Starts to send a message. Does nothing if the peer has not joined: the ceremony repeats the message then.
+    /// Sends a message in the background. Does nothing if the peer has not joined, because the ceremony resends the message when it does.
     pub(crate) fn send(&self, outgoing: OutgoingMessage) {
         let cancel = self.0.shutdown.child_token();
-        // Messages per validator are not replaced. Their number is limited, because the ceremony waits for its peers'
-        // answers.
+        // Per-validator messages are not replaced. Their number is bounded, because the ceremony waits for its peers' responses.
         if outgoing.subject != Subject::PerValidator {
             self.cancel_previous(&outgoing, cancel.clone());
         }
@@ -107,7 +104,7 @@ impl CeremonySender {
         }
     }
 
-    /// Waits for a slot, if the message needs one.
+    /// For a per-validator message, waits until fewer than `PARALLEL` are in flight to the peer. Returns `None` for other messages.
     async fn acquire_slot(&self, outgoing: &OutgoingMessage) -> Option<SemaphorePermit<'_>> {
         if outgoing.subject != Subject::PerValidator {
             return None;

@@ -1,9 +1,9 @@
-//! The sync protocol (docs/protocol/wire.md 6.2): each node reports its step to each peer ten times a second, and the
-//! peer answers.
+//! The sync protocol (docs/protocol/wire.md 6.2): each node reports its ceremony step to each peer ten times a second, and the peer
+//! responds.
 //!
 //! ```text
 //!   SyncClient ── SyncReport { signature of the definition hash, version, step, shutdown } ──► SyncServer of the peer
-//!              ◄── SyncAnswer { error: empty, or why the ceremony was aborted or is another one } ──
+//!              ◄── SyncResponse { error: empty, or why the ceremony was aborted or does not match } ──
 //! ```
 //!
 //! This protocol has its own framing: a signed 64-bit little-endian length, then the message.
@@ -22,13 +22,13 @@ pub(crate) use server::{BURST, PER_SECOND, SyncServer};
 
 pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/charon/dkg/sync/1.0.0/");
 
-/// The most bytes of a message. Honest ones have a few hundred.
+/// Maximum size of a sync message, in bytes. Honest ones have a few hundred.
 const MAX_MESSAGE: usize = 64 << 10;
-/// The most characters of an error and of a nickname.
+/// Maximum lengths of an error message and a nickname, in characters.
 const ERROR: usize = 512;
 const NICKNAME: usize = 32;
 
-/// Shown for a peer whose address leads to its running node.
+/// The reason shown when a peer's address leads to its running node instead of a ceremony.
 pub(super) const NO_CEREMONY: &str = "its node is running but has not joined a key ceremony";
 
 /// This node's state in the ceremony, as reported to all peers.
@@ -58,7 +58,7 @@ async fn read<M: Message + Default>(stream: &mut (impl AsyncRead + Unpin)) -> io
     M::decode(message.as_slice()).map_err(io::Error::other)
 }
 
-/// A peer's text without control characters, shortened.
+/// Strips control characters from untrusted text, and truncates it to `characters`.
 fn printable(text: &str, characters: usize) -> String {
     text.chars().filter(|character| !character.is_control()).take(characters).collect()
 }

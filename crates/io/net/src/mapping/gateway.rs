@@ -1,4 +1,4 @@
-//! The router through which this machine reaches the internet, and what is common to all requests to it.
+//! The gateway through which this machine reaches the internet, and the types shared by all port mapping protocols.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
@@ -8,24 +8,25 @@ use tokio::time::Instant;
 use crate::address::{Transport, is_public_ip};
 use crate::route::WayOut;
 
-/// How long a router keeps a mapping that is not renewed, in seconds. So the port closes also after a crash.
+/// The requested lifetime of a mapping, in seconds. Unless it is renewed, the port closes after this time, even after a crash.
 pub(super) const LEASE_S: u32 = 600;
 
-/// The port of UPnP's discovery.
+/// The port for SSDP, UPnP's discovery protocol.
 const SSDP_PORT: u16 = 1900;
 
-/// A router with this machine behind it.
+/// The NAT router through which this machine reaches the internet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Gateway {
     pub(super) ip: Ipv4Addr,
     /// This machine's address in the router's network.
     pub(super) local: Ipv4Addr,
-    /// Where a search for UPnP goes. Some routers hear only the multicast address, and some firewalls let only a direct answer in.
+    /// The destinations of a UPnP search: the multicast address and the router. Some routers listen only on the multicast address, and some
+    /// firewalls only admit responses to a unicast request.
     pub(super) search: [SocketAddrV4; 2],
 }
 
 impl Gateway {
-    /// `None` if the machine has a public address of its own, or if its traffic passes no router that it can name.
+    /// Finds this machine's gateway. Returns `None` if the machine has a public address of its own, or if no gateway can be identified.
     pub(super) fn of_this_machine() -> Option<Gateway> {
         let way = WayOut::now()?;
         if is_public_ip(way.source.into()) {
@@ -37,29 +38,29 @@ impl Gateway {
     }
 }
 
-/// A port that the router passes on.
+/// A port mapping on the router.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Lease {
     pub(super) transport: Transport,
     pub(super) inner: u16,
     pub(super) outer: SocketAddrV4,
-    /// Whether a node has asked for it. A port that the operator has forwarded is used, but never changed or removed.
+    /// True if a Phalanx node requested this mapping. A port that the operator forwarded manually is used, but never changed or removed.
     pub(super) is_ours: bool,
-    /// When the router has granted it, and for how many seconds.
+    /// When the router granted the mapping, and its lifetime in seconds.
     pub(super) granted: Instant,
     pub(super) lifetime_s: u32,
-    /// What the router's clock showed then, in NAT-PMP and PCP. That clock starts anew when the router loses its mappings.
+    /// The router's NAT-PMP or PCP epoch time when it granted the mapping. That clock resets when the router loses its mappings.
     pub(super) router_time_s: u32,
 }
 
 impl Lease {
-    /// A lease is renewed when half of it is over (RFC 6886, section 3.3).
+    /// Returns when the lease is due for renewal, which is halfway through its lifetime (RFC 6886, section 3.3).
     pub(super) fn renewal(&self) -> Instant {
         self.granted + Duration::from_secs((self.lifetime_s.min(LEASE_S) / 2).into())
     }
 }
 
-/// Why a port is not mapped. No text of the router gets into it.
+/// The reason why a port could not be mapped. It never contains text from the router.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Failure {
     #[error("it sent no usable response")]

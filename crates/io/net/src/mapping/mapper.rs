@@ -1,4 +1,4 @@
-//! Finds the router, has it map the node's port, and keeps that mapping.
+//! Finds the router, requests a mapping for the node's port, and keeps that mapping alive.
 
 use std::net::SocketAddr;
 use std::sync::mpsc;
@@ -15,27 +15,26 @@ use super::router::Router;
 use super::{ATTEMPT, Mapping, TIMEOUT};
 use crate::address::{Transport, is_public_ip};
 
-/// How often the node asks whether its mapping is still there. A router that restarts forgets it, and the provider may change the
-/// home's address.
+/// How often the node checks that its mapping still exists. A router forgets it on restart, and the ISP may change the public address.
 const CHECK: Duration = Duration::from_secs(20);
-/// The first and the longest pause while no router maps the port. After a power cut, the router may start later than the node.
+/// The initial and maximum backoff while no router maps the port. After a power cut, the router may start later than the node.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 pub(super) struct Mapper {
-    /// The node's sockets of IPv4.
+    /// The node's IPv4 listen sockets.
     own: Vec<(Transport, SocketAddr)>,
     held: Option<Held>,
-    /// The outer port that the peers know.
+    /// The most recently mapped external port, which the peers already know.
     last_port: Option<u16>,
 }
 
-/// What a router has mapped.
+/// The mappings that this node currently holds on a router.
 struct Held {
     router: Router,
     tcp: Lease,
     udp: Option<Lease>,
-    /// Whether the node has a port for QUIC that the router did not answer for.
+    /// True if the router did not respond to the request to map the QUIC port.
     is_incomplete: bool,
 }
 
@@ -90,7 +89,8 @@ impl Mapper {
         }
     }
 
-    /// Goes on with the mapping that it has. Without a public one it asks the router in each protocol that it answers.
+    /// Makes one mapping attempt. Keeps the current mapping if it has a public address, and otherwise tries each protocol that the router
+    /// supports.
     pub(super) async fn attempt(&mut self, gateway: Gateway) -> Mapping {
         let mut outcome = self.keep_held().await.unwrap_or_default();
         if matches!(outcome, Mapping::Open { .. }) {
@@ -125,7 +125,7 @@ impl Mapper {
         outcome
     }
 
-    /// Makes the present mapping anew only if its renewal is due, or the router has lost it.
+    /// Keeps the current mapping, and requests it again only if its renewal is due or the router has lost it.
     async fn keep_held(&mut self) -> Option<Mapping> {
         let held = self.held.as_ref()?;
         if Instant::now() < held.renewal() && !held.is_incomplete && held.router.still_has(&held.tcp).await {
@@ -139,7 +139,7 @@ impl Mapper {
         let udp_port = self.own_port(Transport::Quic, router.gateway);
         let tcp = router.map(Transport::Tcp, tcp_port, self.last_port.unwrap_or(tcp_port)).await?;
         self.last_port = Some(tcp.outer.port());
-        // The end of the program has to find this lease, also if it comes before the next answer.
+        // Store the lease now, so that a shutdown can remove it even before the next response arrives.
         let held = self.held.insert(Held { router, tcp, udp: None, is_incomplete: udp_port.is_some() });
         if let Some(udp_port) = udp_port {
             // Invitations name one port for both transports.
@@ -173,7 +173,7 @@ impl Mapper {
     }
 }
 
-/// Of two outcomes the one that helps the operator more.
+/// Returns whichever of two mapping outcomes is more useful to the operator.
 fn more_informative(earlier: Mapping, later: Result<Mapping, Failure>) -> Mapping {
     let later = later.unwrap_or_else(|failure| match failure {
         Failure::Silent => Mapping::None,

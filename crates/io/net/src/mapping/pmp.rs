@@ -1,4 +1,4 @@
-//! Port mapping by NAT-PMP (RFC 6886) and by its successor PCP (RFC 6887).
+//! Port mapping with NAT-PMP (RFC 6886) and its successor PCP (RFC 6887).
 
 use std::net::{IpAddr, SocketAddrV4};
 use std::num::NonZeroU16;
@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::gateway::{Failure, Gateway, LEASE_S, Lease};
 use crate::address::Transport;
 
-/// Three tries within two seconds.
+/// The retry schedule for NAT-PMP and PCP requests: three attempts within two seconds.
 const TRIES: Option<TimeoutConfig> = Some(TimeoutConfig {
     initial_timeout: Duration::from_millis(250),
     max_retries: 2,
@@ -25,7 +25,7 @@ pub(super) enum Pmp {
 }
 
 impl Pmp {
-    /// Asks for the outer address by NAT-PMP, which changes nothing. A router that speaks only PCP answers with its version.
+    /// Detects the router's protocol with NAT-PMP's read-only external address request. A PCP-only router responds with its version.
     pub(super) async fn find(gateway: Gateway) -> Option<Pmp> {
         match natpmp::external_address(gateway.ip.into(), TRIES).await {
             Ok(_) | Err(natpmp::Failure::NetworkFailure) => Some(Pmp::NatPmp),
@@ -94,9 +94,10 @@ impl Pmp {
         })
     }
 
-    /// Whether the router still has a mapping, by a request that changes nothing. `crab_nat` does not tell the router's clock for that.
+    /// Checks with a read-only request whether the router still has the mapping. The request is built here, because `crab_nat` does not
+    /// expose the router's clock for it.
     pub(super) async fn still_has(self, gateway: Gateway, lease: &Lease) -> bool {
-        // NAT-PMP's request for the outer address, and PCP's ANNOUNCE, each with the place of the clock in its answer.
+        // NAT-PMP's external address request or PCP's ANNOUNCE, each with the offset of the clock in its response.
         let (request, clock_at) = match self {
             Pmp::NatPmp => (vec![0, 0], 4),
             Pmp::Pcp => {
@@ -136,7 +137,7 @@ impl Pmp {
     }
 }
 
-/// The first twelve bytes of the router's answer.
+/// Sends a raw request to the router, and returns the first twelve bytes of the response.
 async fn send_request(gateway: Gateway, request: &[u8]) -> Option<[u8; 12]> {
     let socket = UdpSocket::bind((gateway.local, 0)).await.ok()?;
     socket.connect((gateway.ip, crab_nat::GATEWAY_PORT)).await.ok()?;
@@ -150,8 +151,8 @@ fn protocol(transport: Transport) -> InternetProtocol {
     if transport == Transport::Tcp { InternetProtocol::Tcp } else { InternetProtocol::Udp }
 }
 
-/// PCP renews a mapping only for the nonce that made it, so a restarted node needs the same one. Others in the home's network could
-/// guess it, but UPnP and NAT-PMP have no nonce at all.
+/// Returns a deterministic PCP nonce. PCP renews a mapping only for the nonce that created it, so a restarted node needs the same one.
+/// Others on the LAN could guess it, but UPnP and NAT-PMP have no nonce at all.
 fn nonce(gateway: Gateway, inner: u16) -> pcp::Nonce {
     [u32::from_be_bytes(*b"phlx"), gateway.local.to_bits(), inner.into()]
 }

@@ -1,4 +1,4 @@
-//! A router that maps ports, in whichever protocol it speaks.
+//! A common interface to a router's port mapping service, over UPnP, NAT-PMP or PCP.
 
 use super::gateway::{Failure, Gateway, Lease};
 use super::pmp::Pmp;
@@ -18,7 +18,7 @@ enum Protocol {
 }
 
 impl Router {
-    /// One for each of the gateway's services. A router may list several, of which only one is connected.
+    /// Returns one `Router` for each of the gateway's UPnP services. A gateway may list several, of which only one is connected.
     pub(super) async fn with_upnp(gateway: Gateway) -> Vec<Router> {
         Service::find(gateway)
             .await
@@ -27,7 +27,7 @@ impl Router {
             .collect()
     }
 
-    /// One if the gateway answers NAT-PMP or PCP.
+    /// Returns one `Router` if the gateway responds to NAT-PMP or PCP, and none otherwise.
     pub(super) async fn with_pmp(gateway: Gateway) -> Vec<Router> {
         Pmp::find(gateway)
             .await
@@ -36,7 +36,7 @@ impl Router {
             .collect()
     }
 
-    /// Maps a port of this machine or renews that, if possible from the preferred outer port.
+    /// Creates or renews a mapping to the local port `inner`, using the `preferred` external port if possible.
     pub(super) async fn map(
         &self,
         transport: Transport,
@@ -49,7 +49,7 @@ impl Router {
         }
     }
 
-    /// Whether this connection of the router says that it is down, or has a private address. Another may be the one to the internet.
+    /// Returns true if this WAN connection of the router is down or has a private address. Another one may be the real uplink.
     pub(super) async fn is_second_choice(&self) -> bool {
         match &self.protocol {
             Protocol::Upnp(service) => service.is_second_choice().await,
@@ -57,12 +57,12 @@ impl Router {
         }
     }
 
-    /// Whether it speaks NAT-PMP or PCP, which know only one connection to the outside.
+    /// Returns true for NAT-PMP and PCP, which expose only one WAN connection.
     pub(super) fn has_one_connection(&self) -> bool {
         matches!(self.protocol, Protocol::Pmp(_))
     }
 
-    /// Whether a mapping is still there, at the same outer address. The question changes nothing in the router.
+    /// Checks with read-only requests whether a mapping still exists with the same external address.
     pub(super) async fn still_has(&self, lease: &Lease) -> bool {
         match &self.protocol {
             Protocol::Upnp(service) => service.still_has(self.gateway, lease).await,
@@ -70,7 +70,7 @@ impl Router {
         }
     }
 
-    /// Removes a mapping. If that fails, the mapping ends with its lease.
+    /// Removes a mapping. If that fails, the mapping expires with its lease.
     pub(super) async fn remove(&self, lease: Lease) {
         match &self.protocol {
             _ if !lease.is_ours => {}

@@ -25,7 +25,7 @@ type Handler = dyn Fn(&mut TcpStream) + Send + Sync;
 
 #[derive(Clone, Default)]
 struct Habits {
-    /// What takes the place of the router's own address in the answer to a search, and in its description.
+    /// Overrides for the router's own address in its search response and in its description.
     location: Option<String>,
     control: Option<String>,
     /// What it does in the place of sending its description.
@@ -37,11 +37,11 @@ struct Habits {
     service: Option<&'static str>,
     /// The outer address and the status of a connection that it lists first, and whose mappings lead nowhere.
     first_connection: Option<(&'static str, &'static str)>,
-    /// The only search that it answers.
+    /// The only search target that the router responds to.
     search_target: Option<&'static str>,
     /// The host by which it calls itself.
     alias: Option<&'static str>,
-    /// Whether it answers searches from another address than the gateway's.
+    /// Whether the router responds to searches from an address other than the gateway's.
     is_floating: bool,
     /// The action that it does not know.
     unknown_action: Option<&'static str>,
@@ -59,7 +59,7 @@ struct Home {
 }
 
 impl Home {
-    /// A router that answers nothing.
+    /// Creates a router that never responds.
     fn new() -> (Home, UdpSocket) {
         static HOMES: AtomicU8 = AtomicU8::new(1);
         let [.., high, low] = std::process::id().to_be_bytes();

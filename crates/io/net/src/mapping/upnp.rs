@@ -1,7 +1,7 @@
-//! Port mapping by UPnP's Internet Gateway Device, versions 1 and 2.
+//! Port mapping with UPnP's Internet Gateway Device protocol, versions 1 and 2.
 //!
-//! The crate `igd-next` is not used: it asks whichever device answers first, and reads XML by recursion, so that one deeply nested
-//! answer would end the node.
+//! The `igd-next` crate is not used, because it talks to whichever device responds first. It also parses XML recursively, so one deeply
+//! nested response would crash the node.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -16,25 +16,25 @@ use tokio::time::{Instant, timeout_at};
 use super::gateway::{Failure, Gateway, LEASE_S, Lease};
 use crate::address::{Transport, is_public_ip};
 
-/// What is searched for, round by round. A packet may be lost, and some routers answer only a search for a service or for everything.
+/// The SSDP search targets of each round. A packet may be lost, and some routers only respond to a search for a service or for `ssdp:all`.
 const SEARCHES: [&[&str]; 2] = [
     &[GATEWAY_DEVICE_1, "urn:schemas-upnp-org:device:InternetGatewayDevice:2"],
     &[GATEWAY_DEVICE_1, SERVICES[0], SERVICES[2], "ssdp:all"],
 ];
 const GATEWAY_DEVICE_1: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:1";
-/// How long answers to one round are awaited. A router may delay its own by the one second that the search allows.
+/// How long to wait for responses in each search round. The search allows a router to delay its response by one second.
 const SEARCH: Duration = Duration::from_millis(1400);
-/// How long a request may take, and the longest answer.
+/// The timeout of a UPnP request, and the maximum size of its response.
 const TIMEOUT: Duration = Duration::from_secs(8);
 const MAX_BYTES: usize = 256 << 10;
-/// The most descriptions that are fetched after one search, and the most services that are tried of one description.
+/// Maximum number of device descriptions fetched per search, and of services tried per description.
 const MAX_TRIED: usize = 8;
-/// The outer ports that are tried after the preferred one.
+/// How many fallback external ports are tried after the preferred one.
 const OTHER_PORTS: u16 = 3;
-/// What the router's list of mappings calls the node's.
+/// The label of the node's entries in the router's list of mappings.
 const DESCRIPTION: &str = "Phalanx";
 
-/// Old DSL routers have the last two.
+/// The UPnP service types that can map ports. The last two are found on old DSL routers.
 const SERVICES: [&str; 5] = [
     "urn:schemas-upnp-org:service:WANIPConnection:1",
     "urn:schemas-upnp-org:service:WANIPConnection:2",
@@ -43,7 +43,7 @@ const SERVICES: [&str; 5] = [
     "urn:dslforum-org:service:WANPPPConnection:1",
 ];
 
-/// The errors of `AddPortMapping` that another request can avoid.
+/// The `AddPortMapping` error codes that a different request may avoid.
 const INVALID_ARGUMENTS: u16 = 402;
 const ACTION_FAILED: u16 = 501;
 const NOT_AUTHORIZED: u16 = 606;
@@ -51,7 +51,7 @@ const CONFLICT: u16 = 718;
 const ONLY_PERMANENT_LEASES: u16 = 725;
 const CONFLICT_WITH_OTHER_MECHANISM: u16 = 729;
 
-/// The texts of elements by their names.
+/// The text of XML elements, keyed by element name.
 type Fields = BTreeMap<String, String>;
 
 /// A router's service that maps ports.
@@ -63,7 +63,7 @@ pub(super) struct Service {
 }
 
 impl Service {
-    /// The services of the gateway. Whichever host an answer names, only the gateway is asked.
+    /// Discovers the gateway's port mapping services. Only the gateway is contacted, whichever host a response points to.
     pub(super) async fn find(gateway: Gateway) -> Vec<Service> {
         let Ok(socket) = UdpSocket::bind((gateway.local, 0)).await else { return Vec::new() };
         let mut tried = Vec::new();
@@ -76,7 +76,7 @@ impl Service {
                 && let Ok(Ok((length, from))) = timeout_at(until, socket.recv_from(&mut packet)).await
             {
                 let response = String::from_utf8_lossy(&packet[..length]);
-                // A router with a floating address answers from its own. Televisions and printers must not use up the tries.
+                // A router with a floating address responds from its own address. Televisions and printers must not use up the attempts.
                 let is_of_router = from.ip() == gateway.ip || response.contains("InternetGatewayDevice");
                 let url = location(&response).and_then(|url| at_gateway(url, gateway));
                 let Some(url) = url.filter(|url| is_of_router && !tried.contains(url)) else { continue };
@@ -144,7 +144,7 @@ impl Service {
 
     async fn outer_address(&self) -> Result<Ipv4Addr, Failure> {
         let response = match self.call("GetExternalIPAddress", &[]).await {
-            // Some versions of miniupnpd answer so while their own address is private.
+            // Some versions of miniupnpd return this error while their own address is private.
             Err(Failure::Upnp(ACTION_FAILED)) => return Err(Failure::NoAddress),
             response => response?,
         };
@@ -169,7 +169,8 @@ impl Service {
         leads_here(&present, gateway.local, lease)
     }
 
-    /// It looks at the port's present mapping first, since some routers would replace that of a housemate or of the operator.
+    /// Maps the lease's external port to this machine. Checks for an existing mapping first, because some routers would overwrite one that
+    /// belongs to another machine or to the operator.
     async fn claim(&self, local: Ipv4Addr, lease: Lease) -> Result<Lease, Failure> {
         let present = self.call("GetSpecificPortMappingEntry", &key(lease)).await.unwrap_or_default();
         let is_present = present.contains_key("NewInternalClient");
@@ -209,7 +210,7 @@ impl Service {
         let _ = self.call("DeletePortMapping", &key(lease)).await;
     }
 
-    /// The values are numbers, addresses and constants, so nothing has to be escaped.
+    /// Calls a SOAP action on the service. The arguments are numbers, addresses and constants, so they need no XML escaping.
     async fn call(&self, action: &str, arguments: &[(&str, String)]) -> Result<Fields, Failure> {
         let kind = self.kind;
         let arguments: String =
@@ -242,7 +243,7 @@ async fn search(socket: &UdpSocket, gateway: Gateway, targets: &[&str]) {
     }
 }
 
-/// Whether an entry of the router's list is switched on, and passes its port on to the lease's port of this machine.
+/// Returns true if a mapping entry on the router is enabled, and forwards to the lease's internal port on this machine.
 fn leads_here(entry: &Fields, local: Ipv4Addr, lease: &Lease) -> bool {
     let is = |name: &str, value: String| entry.get(name) == Some(&value);
     is("NewInternalClient", local.to_string())
@@ -250,7 +251,7 @@ fn leads_here(entry: &Fields, local: Ipv4Addr, lease: &Lease) -> bool {
         && !is("NewEnabled", "0".to_owned())
 }
 
-/// The arguments that name a mapping.
+/// Returns the SOAP arguments that identify a mapping.
 fn key(lease: Lease) -> [(&'static str, String); 3] {
     let protocol = if lease.transport == Transport::Tcp { "TCP" } else { "UDP" };
     [
@@ -260,7 +261,8 @@ fn key(lease: Lease) -> [(&'static str, String); 3] {
     ]
 }
 
-/// Ports of the dynamic range. They depend only on the machine and its port, so that a restarted node gets the same one again.
+/// Returns fallback external ports from the dynamic range. They depend only on the local address and port, so a restarted node gets the
+/// same ones.
 fn other_ports(local: Ipv4Addr, inner: u16) -> impl Iterator<Item = u16> {
     let first = inner.wrapping_add(61 * u16::from(local.octets()[3]));
     (0..OTHER_PORTS).map(move |step| 0xc000 | first.wrapping_add(997 * step))
@@ -271,7 +273,7 @@ fn location(response: &str) -> Option<Url> {
     headers.find(|(name, _)| name.trim().eq_ignore_ascii_case("location"))?.1.trim().parse().ok()
 }
 
-/// The same port and path at the gateway. A router may call itself by a host name, or by another of its addresses.
+/// Replaces the URL's host with the gateway's IP address. A router may refer to itself by a host name, or by another of its addresses.
 fn at_gateway(mut url: Url, gateway: Gateway) -> Option<Url> {
     if url.scheme() != "http" {
         return None;
@@ -280,14 +282,14 @@ fn at_gateway(mut url: Url, gateway: Gateway) -> Option<Url> {
     Some(url)
 }
 
-/// The body of an answer, whatever its status. The client follows no redirect.
+/// Sends a request and returns the response body, whatever the status. Redirects are not followed.
 async fn fetch(request: RequestBuilder) -> Result<String, Failure> {
     let response = request.send().await.map_err(|_| Failure::Silent)?;
     let body = https::read_body(response, MAX_BYTES).await.map_err(|_| Failure::Silent)?;
     Ok(String::from_utf8_lossy(&body).into_owned())
 }
 
-/// The fields of each element with this name, up to the first fault of the document. It keeps no tree, so depth costs nothing.
+/// Yields the fields of each XML element called `name`, up to the first parse error. It builds no tree, so deep nesting costs nothing.
 fn groups<'a>(xml: &'a str, name: &'a str) -> impl Iterator<Item = Fields> + 'a {
     let mut reader = quick_xml::Reader::from_str(xml);
     std::iter::from_fn(move || {

@@ -1,4 +1,4 @@
-//! The part of the [`Driver`] that finds out this node's addresses, and tells them to the peers.
+//! The part of the [`Driver`] that discovers this node's addresses and announces them to its peers.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -14,17 +14,17 @@ use crate::address::{
     with_twins,
 };
 
-/// The most addresses that are announced. Earlier releases keep 16 of a peer, the configured ones among them, and in any order.
+/// Maximum number of addresses announced. Earlier releases keep an arbitrary 16 per peer, including the configured ones.
 const ANNOUNCED: usize = 12;
 
-/// How often the addresses are repeated while a peer has no direct connection. libp2p sends them on any connection, also on a dead one.
+/// How often the addresses are re-announced while some peer has no direct connection. libp2p may send an announcement on a dead connection.
 const RESEND_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How often the machine's routes are looked at again.
+/// How long the machine's routes are cached when deciding which addresses may be announced.
 const EXPOSURE_VALID_FOR: Duration = Duration::from_secs(5);
 
 impl Driver {
-    /// Where the peers and relays that answer see this node, the newest connection of each first.
+    /// Returns this node's address as observed by each responsive peer and relay, with each one's newest connection first.
     fn sightings(&self) -> Vec<(PeerId, Sighting)> {
         let now = Instant::now();
         let of_peer = |peer| {
@@ -39,8 +39,8 @@ impl Driver {
         sightings::public_ip(&self.sightings())
     }
 
-    /// Brings the announced addresses up to date. libp2p would announce those behind relays too, which peers do not need and a relay
-    /// could make too many.
+    /// Updates the set of announced addresses. Left to itself, libp2p would also announce relayed addresses, which peers do not need and a
+    /// relay could multiply.
     pub(super) fn announce_addresses(&mut self) {
         let listening: Vec<Multiaddr> =
             self.swarm.listeners().filter(|address| !is_circuit(address)).cloned().collect();
@@ -84,7 +84,7 @@ impl Driver {
         listening
     }
 
-    /// Sends the announced addresses to the connected peers, if they may lack one.
+    /// Pushes this node's addresses to the connected peers, if they may be missing one.
     pub(super) fn push_addresses(&mut self) {
         let lacks_peer = || self.members.peers.others().any(|peer| !self.is_direct(peer));
         if self.pushed.is_none_or(|pushed| pushed.elapsed() >= RESEND_INTERVAL && lacks_peer()) {

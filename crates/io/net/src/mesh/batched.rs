@@ -1,8 +1,8 @@
-//! Frames of the multiplexer that leave together.
+//! Batches the multiplexer's frames into fewer writes.
 //!
-//! Yamux writes the head and the body of each frame on its own, and flushes after each frame. A small message has half a dozen
-//! of them, and each would be encrypted, sent and received alone. It reads whenever it has nothing left to write, so that is
-//! when everything leaves here.
+//! Yamux writes each frame's header and body separately, and flushes after each frame. A small message takes half a dozen writes, each of
+//! which would be encrypted, sent and received on its own. Yamux reads whenever it has nothing left to write, so this wrapper flushes at
+//! that point.
 
 use std::io;
 use std::pin::Pin;
@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use futures::io::BufWriter;
 use futures::{AsyncRead, AsyncWrite};
 
-/// A connection that sends what was written when its reader has to wait.
+/// A connection that buffers writes, and flushes them when a read would block.
 pub(super) struct Batched<C>(BufWriter<C>);
 
 impl<C: AsyncWrite> Batched<C> {
@@ -41,7 +41,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Batched<C> {
         Pin::new(&mut self.0).poll_write(cx, bytes)
     }
 
-    /// Leaves it to the next read.
+    /// Does nothing. The buffer is flushed by the next read that would block.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

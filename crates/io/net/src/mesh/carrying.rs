@@ -1,4 +1,4 @@
-//! The part of the [`Driver`] that carries subprotocols and looks after their guests.
+//! The part of the [`Driver`] that opens and closes subprotocols, and manages their guests (peers from outside the cluster).
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use crate::streams::Inbound;
 use crate::subprotocol::{MAX_GUESTS, MAX_SUBPROTOCOLS, Opening, Request};
 use crate::visitors::Visitors;
 
-/// How long a guest stays connected after its last subprotocol has closed. This node may be the first to leave a ceremony, and
-/// the relay through which the guest says goodbye to the others.
+/// How long a guest stays connected after its last subprotocol closes. This node may be the first to leave a ceremony, while still relaying
+/// the guest's final messages to the others.
 const LINGER: Duration = Duration::from_secs(2);
 
 impl Driver {
@@ -101,7 +101,7 @@ impl Driver {
         }
     }
 
-    /// Disconnects the guests whose time is over.
+    /// Disconnects the guests whose last subprotocol closed at least `LINGER` ago.
     pub(super) fn remove_guests(&mut self) {
         let now = Instant::now();
         for (peer, _) in self.departures.extract_if(.., |_, due| *due <= now).collect::<Vec<_>>() {
@@ -130,14 +130,14 @@ impl Driver {
         &self.swarm.behaviour().gate.visitors
     }
 
-    /// Closes this connection of a visitor, and all whose time is over.
+    /// Closes all expired visitor connections, and also the `replaced` one if given.
     pub(super) fn end_visits(&mut self, replaced: Option<ConnectionId>) {
         for connection in self.visitors().take_ended(Instant::now()).into_iter().chain(replaced) {
             self.swarm.close_connection(connection);
         }
     }
 
-    /// Tells the host and each subprotocol which of their peers are connected.
+    /// Publishes to the host and to each subprotocol which of their peers are connected.
     pub(super) fn show_sessions(&self) {
         let replace =
             |shown: &mut ConnectedPeers, now: ConnectedPeers| std::mem::replace(shown, now) != *shown;

@@ -1,7 +1,7 @@
-//! The part of the [`Driver`] that decides whom to dial on which route, and dials.
+//! The part of the [`Driver`] that decides which peers to dial on which route, and dials them.
 //!
-//! TCP is dialled until it connects. QUIC is dialled only while some peer has no direct connection. Its dials leave from the port on
-//! which the node listens, so each opens this home's router for the peer's own dials: two nodes behind routers meet without a third.
+//! TCP is dialled until it connects. QUIC is dialled only while some peer has no direct connection. QUIC dials use the node's listen port,
+//! so each one punches a hole in the local NAT for the peer's own dials. Two nodes behind NATs can thus connect without a third party.
 
 use std::time::Duration;
 
@@ -15,10 +15,11 @@ use super::driver::{AVOID_FOR, Dial, DialRoute, Driver, HEAD_START};
 use super::links::Route;
 use crate::address::{Transport, is_circuit, transport_of};
 
-/// While a host is eager: how long a dial over TCP holds up the next. One silent address makes a dial last until its deadline.
+/// During `Limits::eager_start`, how long a pending TCP dial blocks the next one. One unresponsive address makes a dial last until its
+/// timeout.
 const EAGER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The dials of one peer on one route that may run before a new address has to wait.
+/// Maximum concurrent dials per peer and route. Beyond that, a new address has to wait.
 const PARALLEL_DIALS: usize = 3;
 
 impl Driver {
@@ -30,7 +31,7 @@ impl Driver {
         self.links_of(peer).any(|link| !link.is_relayed())
     }
 
-    /// Brings the schedules of all dials in line with the connections.
+    /// Updates all dial schedules to match the current connections.
     pub(super) fn schedule_dials(&mut self) {
         let now = Instant::now();
         let lacks_peer = self.members.peers.others().any(|peer| !self.is_direct(peer));
@@ -40,7 +41,7 @@ impl Driver {
             } else {
                 self.tcp.disconnected(peer, now);
             }
-            // Also a peer that is connected over TCP is dialled, since it can tell which UDP port the router has given this node.
+            // A peer that is connected over TCP is dialled too, because it can report which UDP port the router has assigned to this node.
             if self.has_route(peer, Transport::Quic) {
                 self.quic.connected(peer, now);
             } else if lacks_peer || !self.is_direct(peer) {
@@ -53,7 +54,7 @@ impl Driver {
         self.reserve_at_peers();
     }
 
-    /// Dials the peer directly as soon as the pauses allow.
+    /// Dials the peer directly, as soon as the backoff allows.
     pub(super) fn dial_soon(&mut self, peer: PeerIndex) {
         let now = Instant::now();
         self.tcp.hurry(peer, now);
@@ -89,7 +90,7 @@ impl Driver {
         self.relay_due(now);
     }
 
-    /// Dials the peer at these addresses, unless that is under way.
+    /// Dials the peer at these addresses, unless they are already being dialled.
     pub(super) fn dial(
         &mut self,
         peer: PeerIndex,
@@ -121,21 +122,20 @@ impl Driver {
         Ok(())
     }
 
-    /// Whether a failure on this route tells the operator something. QUIC only times out where TCP gives a cause.
+    /// Returns true if a dial failure on this route is worth reporting to the operator. QUIC just times out where TCP gives a cause.
     fn explains_outage(&self, peer: PeerIndex, route: DialRoute) -> bool {
         route != DialRoute::Direct(Transport::Quic)
             || self.addresses.of(peer).iter().all(|address| transport_of(address) == Transport::Quic)
     }
 
-    /// A dial has failed. `dial` is `None` for one of libp2p's hole punching.
+    /// Handles a failed dial. `dial` is `None` if libp2p's hole punching started it.
     pub(super) fn on_dial_failed(&mut self, peer: PeerIndex, dial: Option<Dial>, error: &DialError) {
         let Some(dial) = dial else { return };
         if self.explains_outage(peer, dial.route) {
             self.unreachable.dial_failed(peer, error);
         }
-        // The swarm uses the first address that answers. An address of another node would hide the others, so it is
-        // avoided. Peers announce such addresses, for instance that of their loopback interface, and a relay may
-        // connect this node with anyone.
+        // The swarm uses the first address that responds, so another node's address would shadow the others and has to be avoided. Peers do
+        // announce such addresses, for instance their loopback address, and a relay may connect this node to anyone.
         if let DialError::WrongPeerId { address, .. } | DialError::LocalPeerId { address } = error
             && (is_circuit(address) || dial.addresses.len() > 1)
         {

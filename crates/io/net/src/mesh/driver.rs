@@ -1,5 +1,5 @@
-//! The task that owns the swarm. It tracks which peers are connected, and on which connection each gets its messages. Its other parts
-//! are in `dialling.rs`, `identifying.rs`, `announcing.rs`, `relaying.rs`, `carrying.rs`, `meetings.rs` and `surveying.rs`.
+//! The task that owns the swarm. It tracks which peers are connected, and which connection carries each peer's messages. Its other parts
+//! are in `dialling.rs`, `identifying.rs`, `announcing.rs`, `relaying.rs`, `carrying.rs`, `recovery_links.rs` and `snapshots.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,26 +40,26 @@ pub(crate) struct Driver {
     pub(super) members: Members,
     pub(super) limits: Limits,
     pub(super) addresses: AddressBook,
-    /// The addresses of this node that its operator names.
+    /// This node's external addresses, as configured by the operator.
     pub(super) external: Vec<Multiaddr>,
-    /// The addresses that the operator has named to listen on.
+    /// The listen addresses that the operator configured.
     pub(super) listen: Vec<Multiaddr>,
-    /// Which of this machine's addresses may be announced, and when that was found out.
+    /// Which of this machine's addresses may be announced, and when that was last determined.
     pub(super) exposure: Option<(Instant, crate::Exposure)>,
     pub(super) mapping: watch::Receiver<Mapping>,
-    /// When the peers were last sent this node's addresses. `None` if one has been added since.
+    /// When this node's addresses were last pushed to the peers. `None` if an address has been added since.
     pub(super) pushed: Option<Instant>,
-    /// Extra addresses to listen on whose port was in use.
+    /// Optional extra listen addresses whose port was in use, and which are retried for a while.
     busy: Vec<Multiaddr>,
     started: Instant,
-    /// The direct dials over each transport.
+    /// The redial schedules for direct connections, one per transport.
     pub(super) tcp: Redial<PeerIndex>,
     pub(super) quic: Redial<PeerIndex>,
-    /// Dials through relays to peers that have no connection at all.
+    /// The schedule of relayed dials to peers that have no connection at all.
     pub(super) circuits: Redial<PeerIndex>,
-    /// Dials through a second relay to peers that have only one.
+    /// The schedule of dials through a second relay, to peers that are connected through only one.
     pub(super) spares: Redial<PeerIndex>,
-    /// The running dials of peers.
+    /// The peer dials in progress.
     pub(super) dials: BTreeMap<ConnectionId, Dial>,
     /// The end of [`Limits::eager_start`].
     eager_until: Instant,
@@ -68,26 +68,26 @@ pub(crate) struct Driver {
     pub(super) unreachable: UnreachablePeers,
     /// The connections of each peer and guest that has any.
     pub(super) connections: BTreeMap<PeerIndex, Links>,
-    /// The sessions of the connected peers and guests.
+    /// The current session number of each connected peer and guest.
     pub(super) sessions: ConnectedPeers,
     last_session: u64,
-    /// The connections to each peer's node with other key shares, the oldest first.
+    /// Connections to peers' nodes that have different key shares, oldest first. Only the recovery protocol uses them.
     pub(super) recovery_links: BTreeMap<PeerIndex, Vec<RecoveryLink>>,
     pub(super) to_host: HostSenders,
     pub(super) subprotocols: Vec<Opening>,
     pub(super) subprotocol_ends: FuturesUnordered<WaitForCancellationFutureOwned>,
     subprotocol_requests: mpsc::Receiver<Request>,
-    /// When to disconnect the guests that have no subprotocol any more.
+    /// When to disconnect each guest whose subprotocols have all closed.
     pub(super) departures: BTreeMap<PeerIndex, Instant>,
     refused: Option<mpsc::Sender<PeerId>>,
     dial_requests: mpsc::Receiver<PeerIndex>,
     pub(super) purpose: Purpose,
     pub(super) metrics: Metrics,
-    /// What is counted of guests. Nobody reads it.
+    /// A dummy set of metrics for guests, which is never exported.
     guest_metrics: Metrics,
 }
 
-/// What the driver tells its host. [`Mesh`](super::Mesh) has the other ends.
+/// The channels on which the driver notifies its host. [`Mesh`](super::Mesh) has the receiving ends.
 pub(super) struct HostSenders {
     pub(super) connected: watch::Sender<ConnectedPeers>,
     pub(super) other_programs: mpsc::Sender<PeerIndex>,
@@ -108,22 +108,22 @@ pub(super) enum DialRoute {
     Relayed,
 }
 
-/// The longest pause between dials of one peer through relays.
+/// Maximum backoff between relayed dials of one peer.
 const CIRCUIT_CAP: Duration = Duration::from_secs(15);
 
-/// While a host is eager: the longest pause between direct dials of a peer.
+/// Maximum backoff between direct dials of a peer during `Limits::eager_start`.
 const EAGER_DIAL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long the pauses between dials through relays stay at the first one. It is shorter, because relays limit their rate.
+/// How long after startup relayed dials keep their initial backoff. Shorter than `Limits::eager_start`, because relays have rate limits.
 const EAGER_CIRCUITS_FOR: Duration = Duration::from_secs(3);
 
 /// How long a dial over TCP may take before QUIC and relays are tried.
 pub(super) const HEAD_START: Duration = Duration::from_millis(250);
 
-/// How often the driver looks for late connections.
+/// The interval of the driver's periodic work, such as checking for connections with overdue pings.
 const TICK: Duration = Duration::from_millis(500);
 
-/// For how long an extra port that was in use is tried again. The previous host of this process keeps its UDP port until its
-/// connections have drained.
+/// How long to keep retrying an extra listen port that was in use. This process's previous host keeps its UDP port until its connections
+/// have drained.
 const BUSY_FOR: Duration = Duration::from_secs(10);
 
 impl Driver {
@@ -410,7 +410,7 @@ impl Driver {
         metrics::Peer { peer: self.members.name(peer).to_owned() }
     }
 
-    /// Chooses the connection for the peer's messages, and begins a session if earlier messages may be lost.
+    /// Chooses the connection for the peer's messages, and starts a new session if earlier messages may have been lost.
     pub(super) fn choose_connection(&mut self, peer: PeerIndex) {
         let Some(id) = self.members.id(peer) else { return };
         let Some(links) = self.connections.get_mut(&peer) else { return };
@@ -447,7 +447,7 @@ impl Driver {
         self.remove_link(peer, id, connection);
     }
 
-    /// Sends no further message of the cluster on this connection.
+    /// Removes a connection from the peer's links, so that no more cluster messages are sent on it.
     pub(super) fn remove_link(&mut self, peer: PeerIndex, id: PeerId, connection: ConnectionId) {
         let Some(link) = self.connections.get_mut(&peer).and_then(|links| links.remove(connection)) else {
             return;
@@ -485,7 +485,7 @@ impl Driver {
         }
     }
 
-    /// A ping or a message has shown that the chosen connection works.
+    /// Called when a ping or a message shows that the peer's chosen connection works.
     fn on_sign_of_life(&mut self, id: &PeerId, peer: PeerIndex) {
         self.metrics_of(peer).signs_of_life.get_or_create(&self.label(peer)).inc();
         self.close_replaced_circuits(id, peer);
@@ -555,13 +555,13 @@ impl Driver {
     }
 }
 
-/// How long an address is avoided that leads to another program or node. The right one may listen there later.
+/// How long to avoid an address that led to another program or node. The right node may listen there later.
 pub(super) const AVOID_FOR: Duration = Duration::from_secs(60);
 
 /// How long connections may take to close at shutdown.
 const CLOSING_GRACE: Duration = Duration::from_secs(1);
 
-/// The route of a connection, and its transport or that of its way to the relay.
+/// Returns a connection's route and transport. For a relayed connection, that is the transport used to reach the relay.
 fn route(endpoint: &ConnectedPoint) -> (Route, Transport) {
     let address = match endpoint {
         ConnectedPoint::Dialer { address, .. } => address,

@@ -1,4 +1,4 @@
-//! The part of the [`Driver`] that reads what a peer says of itself on a connection: its purpose, its addresses, and whether it relays.
+//! The part of the [`Driver`] that handles a peer's identify message: its purpose, its addresses, and whether it acts as a relay.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::driver::{AVOID_FOR, Driver};
 use super::sightings::Sighting;
 use crate::config::{Purpose, announced_shares};
 
-/// While a host is eager: how long an address is avoided at which another program answers. The right one is about to replace it.
+/// During `Limits::eager_start`, how long to avoid an address at which another program responds. The right program is about to replace it.
 const EAGER_AVOID_FOR: Duration = Duration::from_millis(200);
 
 impl Driver {
@@ -52,8 +52,8 @@ impl Driver {
         }
     }
 
-    /// The connection leads to another program with the peer's key, which must not be taken for a member of the cluster. A node with other
-    /// key shares is met, and anything else is disconnected.
+    /// Handles a connection to another program with the peer's key, which must not be treated as a cluster member. If it is a node with
+    /// different key shares, the connection becomes a recovery link. Otherwise it is closed.
     fn on_other_program(
         &mut self,
         peer: PeerIndex,
@@ -80,7 +80,7 @@ impl Driver {
         }
     }
 
-    /// The operator's node with this node's purpose may have another address, so this one is left out for a while.
+    /// Avoids the connection's address for a while, because the operator's host that matches this one's purpose may be at another address.
     fn avoid_other_program(&mut self, peer: PeerIndex, connection: ConnectionId) {
         let address =
             self.links_of(peer).find(|link| link.id == connection && link.is_dialled && !link.is_relayed());

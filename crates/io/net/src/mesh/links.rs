@@ -1,4 +1,4 @@
-//! The connections of one peer: which of them carries the messages, and how often each is pinged.
+//! Tracks the connections to one peer: which one carries the messages, and how often each is pinged.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::sightings::Sighting;
 use crate::address::Transport;
 use crate::limits::Limits;
 
-/// The way that a connection takes.
+/// The route of a connection: direct or relayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Route {
     Direct(Transport),
@@ -23,40 +23,40 @@ pub(super) enum Route {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pinging {
     Continuously,
-    /// Until one ping succeeds.
+    /// Pinging until one ping succeeds.
     Once,
-    /// Not since the ping that succeeded at this time.
+    /// Pings are suspended. The last one succeeded at this time.
     Held(Instant),
 }
 
-/// One connection.
+/// The state of one connection to a peer.
 pub(super) struct Link {
     pub(super) id: ConnectionId,
     pub(super) route: Route,
-    /// The transport of the connection, or that of its way to the relay.
+    /// The connection's transport. For a relayed connection, the transport used to reach the relay.
     pub(super) transport: Transport,
     pub(super) since: Instant,
-    /// When it was last known to work, from a ping or from the peer's messages. `None` if the peer does not support pings.
+    /// When a ping or a message last showed that the connection works. `None` if the peer does not support pings.
     pub(super) last_alive: Option<Instant>,
     pinging: Pinging,
-    /// When the latest message arrived on one of its shared streams.
+    /// When the latest message arrived on one of the connection's shared streams.
     last_message: Option<Instant>,
     pub(super) failed_pings: u32,
     /// The peer's address on this connection.
     pub(super) remote: Multiaddr,
-    /// Whether this node dialled it.
+    /// True if this node dialled the connection.
     pub(super) is_dialled: bool,
-    /// Whether it uses the port on which this node listens.
+    /// True if the connection's local port is this node's listen port.
     pub(super) is_own_port: bool,
-    /// Whether it proves that this node's port can be reached from another network.
+    /// True if the connection proves that this node's port is reachable from another network.
     pub(super) shows_open_port: bool,
-    /// Where the peer sees this node on it.
+    /// This node's address as observed by the peer on this connection.
     pub(super) sighting: Option<Sighting>,
-    /// Whether the peer relays for others on it.
+    /// True if the peer offers to act as a relay on this connection.
     pub(super) relays: bool,
-    /// Whether the peer has announced a purpose that fits this host.
+    /// True once the peer's identify message has announced a purpose that is compatible with this host's.
     pub(super) is_identified: bool,
-    /// Whether messages of the present session may be on their way on it.
+    /// True if messages of the current session may be in flight on this connection.
     is_used: bool,
 }
 
@@ -103,39 +103,39 @@ impl Link {
         }
     }
 
-    /// Whether the answer to a ping is overdue. The connection is closed only much later, since a full uplink looks the same.
+    /// Returns true if a ping response is overdue. The connection is only closed much later, because a saturated uplink looks the same.
     pub(super) fn is_late(&self, now: Instant, limits: &Limits) -> bool {
         self.last_alive
             .is_some_and(|last_alive| now > last_alive + limits.ping_interval + limits.ping_lateness)
     }
 }
 
-/// A connection to the peer's node with other key shares. It carries no message of the cluster.
+/// A connection to a peer's node that has different key shares. It serves only the recovery protocol, and carries no cluster messages.
 pub(super) struct RecoveryLink {
     pub(super) connection: ConnectionId,
-    /// The key shares that the node has announced.
+    /// The hash prefix of the key shares that the remote node announced.
     pub(super) shares: [u8; 8],
     pub(super) since: Instant,
-    /// The number by which subprotocols tell this meeting from the next.
+    /// The session number, by which subprotocols distinguish this recovery link from the next.
     pub(super) session: u64,
 }
 
 /// The live connections of a peer.
 #[derive(Default)]
 pub(super) struct Links {
-    /// The oldest comes first.
+    /// All connections to the peer, oldest first.
     pub(super) all: Vec<Link>,
     chosen: Option<(ConnectionId, Route)>,
-    /// When the present session began.
+    /// When the current session started.
     session: Option<Instant>,
 }
 
-/// Why a new session begins. Senders then retry, and the engine repeats what is still needed.
+/// The reason for starting a new session with a peer. Senders then retry, and the engine resends what is still needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NewSession {
     /// The peer has connected, and may have restarted.
     Connected,
-    /// Messages may be stuck on a late connection, and another one works.
+    /// Messages may be stuck on a connection with an overdue ping, while another connection works.
     Stuck,
 }
 
@@ -149,7 +149,7 @@ impl Links {
         self.all.iter().find(|link| self.chosen == Some((link.id, link.route)))
     }
 
-    /// Removes a connection. If it has failed, what was sent on it may be lost.
+    /// Removes a connection. If it had failed, the session ends too, because messages sent on it may have been lost.
     pub(super) fn remove(&mut self, id: ConnectionId) -> Option<Link> {
         let link = self.all.extract_if(.., |link| link.id == id).next()?;
         if link.is_used && link.failed_pings > 0 {
@@ -158,23 +158,24 @@ impl Links {
         Some(link)
     }
 
-    /// Ends the session if its streams may be open on this connection, which has turned out to lead to another node.
+    /// Handles a connection that turned out to lead to another node. Ends the session if its streams may be open on that connection.
     pub(super) fn distrust(&mut self, id: ConnectionId) {
         if self.all.iter().any(|link| link.id == id && link.is_used) {
             self.end_session();
         }
     }
 
-    /// Makes the next choice begin a session.
+    /// Ends the current session, so that the next call to `choose` starts a new one.
     pub(super) fn end_session(&mut self) {
         self.session = None;
     }
 
-    /// Chooses the connection for messages.
+    /// Chooses the connection that carries the peer's messages.
     ///
-    /// One that answers in time goes first, then a direct one. TCP goes before QUIC, since the kernel does its work and reports at once
-    /// when the peer's process ends. Messages stay with their relay while it works. Of equal connections the newest counts: if the peer
-    /// has restarted, its old ones are dead. But a second one of the same session changes nothing, so that only one has to be watched.
+    /// Connections without an overdue ping are preferred, then direct ones. TCP is preferred to QUIC, because the kernel does its work and
+    /// reports immediately when the peer's process exits. Messages stay with their relay while it works. Among equal connections the newest
+    /// wins, because a restarted peer's old ones are dead. But a second connection in the same session does not replace the first, so that
+    /// only one has to be monitored.
     pub(super) fn choose(&mut self, now: Instant, limits: &Limits) -> Option<NewSession> {
         let before = self.chosen.map(|(_, route)| route);
         let is_new =
@@ -207,11 +208,11 @@ impl Links {
         new_session
     }
 
-    /// Lets the peer's messages stand in for pings, and returns the connections whose pace has to change. `arrivals` has the time of the
-    /// latest new message on each connection.
+    /// Suspends pings while the peer's messages show that it is alive, and returns the connections whose ping pace must change. `arrivals`
+    /// has the time of the latest new message on each connection.
     ///
-    /// A Phalanx node sends a status every second. As soon as one is overdue, all its connections are pinged again, so a working spare
-    /// has answered by the time that a dead connection counts as late.
+    /// A Phalanx node sends a status every second. As soon as one is overdue, pings resume on all its connections, so a working spare has
+    /// responded by the time a dead connection counts as late.
     pub(super) fn pace_pings(
         &mut self,
         arrivals: &BTreeMap<ConnectionId, Instant>,
@@ -248,7 +249,7 @@ impl Links {
         changes
     }
 
-    /// The connections beyond the limit: late ones first, then circuits, then the oldest.
+    /// Returns the connections to close because they exceed the limit: those with overdue pings first, then relayed ones, then the oldest.
     pub(super) fn superfluous(&self, now: Instant, limits: &Limits) -> Vec<ConnectionId> {
         let mut in_order: Vec<&Link> = self.all.iter().collect();
         let chosen = self.chosen().map(|link| link.id);
@@ -285,7 +286,7 @@ mod tests {
             self.wait(0, &[])
         }
 
-        /// Lets time pass, in which these connections answer pings. Returns the choice.
+        /// Advances time while the `responding` connections respond to pings. Returns the chosen connection.
         fn wait(&mut self, seconds: u64, responding: &[usize]) -> (usize, Option<NewSession>) {
             self.1 += Duration::from_secs(seconds);
             responding.iter().for_each(|number| self.0.all[*number].last_alive = Some(self.1));
@@ -295,8 +296,8 @@ mod tests {
         }
     }
 
-    /// Runs the driver's ticks. `talking` is the connection on which the peer sends a status every second, and those in `alive` answer
-    /// pings. Returns each connection's pings, and after how many milliseconds the messages moved to another connection.
+    /// Runs the driver's ticks. The peer sends a status every second on `talking`, and the connections in `alive` respond to pings. Returns
+    /// each connection's pings, and the milliseconds until the messages moved to another connection.
     fn run(
         peer: &mut Peer,
         seconds: u64,

@@ -1,4 +1,4 @@
-//! Everybody to whom a host keeps connections: its own peers, and the guests of its subprotocols.
+//! The set of nodes that a host stays connected to: its own peers, and its guests (outside peers of its subprotocols).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use qbft::PeerIndex;
 
 use crate::peer_map::PeerMap;
 
-/// What the log calls every guest.
+/// The name of every guest in the log.
 const GUEST: &str = "guest";
 
-/// A guest has an index that no peer has. It means nothing outside the driver.
+/// A host's peers and guests, by index. Each guest gets an index that no peer uses, which is meaningless outside the driver.
 pub(super) struct Members {
     pub(super) peers: Arc<PeerMap>,
     guests: BTreeMap<PeerIndex, PeerId>,
@@ -47,7 +47,7 @@ impl Members {
         self.guests.iter().map(|(peer, id)| (*peer, *id))
     }
 
-    /// The indices that further guests can have.
+    /// Returns the unused indices, which are available for new guests.
     pub(super) fn free(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         (0..=u8::MAX).rev().map(PeerIndex).filter(|peer| self.id(*peer).is_none())
     }

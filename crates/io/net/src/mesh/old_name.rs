@@ -1,13 +1,12 @@
-//! A protocol name of Charon without a slash in front. Up to v1.11.0-rc1 the exchange of priorities has no other, and libp2p
-//! takes only names that begin with a slash.
+//! Support for a Charon protocol name that has no leading slash. Up to v1.11.0-rc1, the priority protocol has no other name, and libp2p
+//! only accepts names that start with a slash.
 //!
-//! Inside Phalanx another letter stands for the first one of that name. It is changed on the way between libp2p and the
-//! multiplexer. A stream begins with the same line in both directions, and then names a protocol, so the letter has a fixed
-//! place.
+//! Inside Phalanx, a slash replaces the name's first letter. The byte is swapped between libp2p and the multiplexer. In both directions, a
+//! stream starts with the same header line followed by a protocol name, so the byte is at a fixed offset.
 //!
-//! **When this file can go.** Charon v1.11.0-rc2 is the first release that also has the name with a slash, and prefers it. Once
-//! Phalanx no longer supports peers of v1.11.0-rc1 and earlier, which includes all of v1.10, the renaming can go together with
-//! `OLD_PRIORITIES` (docs/protocol/wire.md 2.3).
+//! **When this file can go.** Charon v1.11.0-rc2 is the first release that also has the name with a slash, and prefers it. Once Phalanx
+//! drops support for v1.11.0-rc1 and earlier, which includes all of v1.10, remove the renaming together with `OLD_PRIORITIES`
+//! (docs/protocol/wire.md 2.3).
 
 use std::convert::Infallible;
 use std::io;
@@ -23,20 +22,20 @@ use super::batched::Batched;
 use crate::class::OLD_PRIORITIES;
 use crate::multiplexer::{Connection, Window, Yamux};
 
-/// The place of a protocol name's first letter in a stream: after `/multistream/1.0.0` and a line feed, and after the
-/// lengths of that line and of the name.
+/// The offset of a protocol name's first byte in a stream. It follows `/multistream/1.0.0`, a line feed, and the length prefixes of that
+/// line and of the name.
 const PLACE: usize = 21;
-/// What the name really begins with.
+/// The first byte of Charon's old protocol name on the wire.
 const LETTER: u8 = b'c';
 
-/// Yamux, with the name changed in its streams. Its frames leave together.
+/// A Yamux upgrade that translates Charon's old protocol name in every stream, and batches outgoing frames.
 #[derive(Clone)]
 pub(super) struct Multiplexer(pub(super) Yamux);
 
-/// A connection with the name changed in its streams.
+/// A multiplexed connection that translates Charon's old protocol name in every stream.
 pub(super) struct Muxer<M> {
     inner: M,
-    /// The receive window, for a multiplexer whose unread bytes are not counted one by one.
+    /// The receive window's reservation in the peer's quota, for a multiplexer (QUIC) whose unread bytes are not counted individually.
     _window: Option<Window>,
 }
 
@@ -50,10 +49,10 @@ impl<M> Muxer<M> {
     }
 }
 
-/// A stream with the name changed.
+/// A stream that translates Charon's old protocol name during protocol negotiation.
 pub(super) struct Substream<S> {
     inner: S,
-    /// Bytes read and written, until the letter has passed.
+    /// The bytes read and written so far, counted only until the protocol name's first byte has passed.
     read: usize,
     written: usize,
 }

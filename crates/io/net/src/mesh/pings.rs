@@ -1,7 +1,7 @@
-//! libp2p's ping protocol, with a switch that holds back this node's pings on one connection. Incoming pings are always answered.
+//! libp2p's ping protocol, with a switch that suspends this node's pings on one connection. Incoming pings always get a response.
 //!
-//! libp2p pings every connection at one fixed interval, which is most of what an idle node sends. `links.rs` decides when a connection
-//! can do without.
+//! libp2p pings every connection at one fixed interval, which makes up most of an idle node's traffic. `links.rs` decides when a connection
+//! can do without pings.
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
@@ -24,14 +24,14 @@ type Outcome = Result<Duration, ping::Failure>;
 /// How a connection is pinged from now on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
-    /// At the configured interval. Every connection starts like this.
+    /// Ping at the configured interval. Every connection starts in this mode.
     Continuous,
-    /// Until a ping succeeds, and then not at all.
+    /// Ping until one succeeds, and then stop.
     Once,
 }
 
 pub(crate) struct Behaviour {
-    /// It only makes the handlers.
+    /// libp2p's ping behaviour, which is only used to create the connection handlers.
     inner: ping::Behaviour,
     events: VecDeque<ToSwarm<ping::Event, Pace>>,
     waker: Option<Waker>,
@@ -90,7 +90,8 @@ impl NetworkBehaviour for Behaviour {
     }
 }
 
-/// libp2p's handler sends and answers pings in one `poll`. So each direction gets its own, and only the sender is ever left unpolled.
+/// A ping handler that can stop sending pings while still responding to them. libp2p's handler does both in one `poll`, so this wraps one
+/// for each direction, and only ever leaves the sender unpolled.
 pub(crate) struct Handler {
     sender: THandler<ping::Behaviour>,
     responder: THandler<ping::Behaviour>,
@@ -123,9 +124,9 @@ impl ConnectionHandler for Handler {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ConnectionHandlerEvent<Upgrade, (), Outcome>> {
-        // The responder asks once for a stream of its own. It never gets one, and so never sends a ping.
+        // The responder requests an outbound stream once. It never gets one, and so never sends a ping.
         while self.responder.poll(cx).is_ready() {}
-        // After it has answered a ping, libp2p's handler does not poll for the next one, and so registers no waker.
+        // After responding to a ping, libp2p's handler does not poll for the next one, and so registers no waker.
         while self.responder.poll(cx).is_ready() {}
 
         if self.is_held {

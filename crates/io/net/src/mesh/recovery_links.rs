@@ -1,7 +1,7 @@
-//! The part of the [`Driver`] that keeps connections to nodes with other key shares (docs/protocol/recovery.md).
+//! The part of the [`Driver`] that keeps connections to nodes with different key shares (docs/protocol/recovery.md).
 //!
-//! Such a connection, a *meeting*, carries no duty. But one of the two nodes has ended shares and has to learn that, and this connection may
-//! be the only one that their routers allow.
+//! Such a *recovery link* carries no duty messages. But one of the two nodes has expired key shares and needs to learn that, and this
+//! connection may be the only one that their routers allow.
 
 use std::time::Duration;
 
@@ -12,10 +12,11 @@ use tokio::time::Instant;
 use super::driver::Driver;
 use super::links::RecoveryLink;
 
-/// How long a meeting may last. That is enough for the lock of 10,000 validators.
+/// Maximum lifetime of a recovery link. It is long enough to transfer a lock with 10,000 validators.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// The same while the operator's node with this node's shares is connected too. libp2p's relay could take the wrong connection meanwhile.
+/// Maximum lifetime of a recovery link while the same operator's node with matching key shares is also connected. It is short because
+/// libp2p's relay could pick the wrong connection in the meantime.
 const LONGEST_BESIDE_PEER: Duration = Duration::from_secs(10);
 
 impl Driver {
@@ -27,8 +28,8 @@ impl Driver {
             .any(|recovery_link| recovery_link.connection == connection)
     }
 
-    /// Keeps this connection, which is none of the peer's links any more. Beyond the limit the older meetings stay, since one of them may be
-    /// carrying a lock.
+    /// Keeps a connection that was removed from the peer's links open as a recovery link. At the limit, the new connection is closed
+    /// instead of an older one, which may be transferring a lock.
     pub(super) fn open_recovery_link(&mut self, peer: PeerIndex, connection: ConnectionId, shares: [u8; 8]) {
         let session = self.next_session();
         let recovery_links = self.recovery_links.entry(peer).or_default();
@@ -40,7 +41,7 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Closes this connection if it is a meeting.
+    /// Closes this connection if it is a recovery link.
     pub(super) fn close_recovery_link(&mut self, peer: PeerIndex, connection: ConnectionId) {
         if !self.is_recovery_link(peer, connection) {
             return;
@@ -53,7 +54,8 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// An operator may run the nodes of old and new key shares side by side. Then the one with this node's shares stays its peer.
+    /// Records that a peer announced different key shares. An operator may run nodes with old and new shares side by side, in which case
+    /// the one with matching shares remains the peer.
     pub(super) fn note_other_shares(&self, peer: PeerIndex, shares: [u8; 8]) {
         let is_peer_here = self.links_of(peer).any(|link| link.is_identified);
         self.to_host.other_shares.send_if_modified(|other| {
@@ -62,7 +64,7 @@ impl Driver {
         });
     }
 
-    /// Ends the meetings whose time is over, and notices a peer of which only the node with other shares is left.
+    /// Closes expired recovery links, and detects peers whose only remaining node has different key shares.
     pub(super) fn expire_recovery_links(&mut self) {
         let mut ended = Vec::new();
         for (peer, recovery_links) in &self.recovery_links {
@@ -78,7 +80,7 @@ impl Driver {
         }
     }
 
-    /// The meeting on which subprotocols reach the peer.
+    /// Returns the recovery link over which subprotocols reach the peer.
     pub(super) fn recovery_link_to(&self, peer: PeerIndex) -> Option<&RecoveryLink> {
         self.recovery_links.get(&peer)?.first()
     }

@@ -1,4 +1,4 @@
-//! The part of the [`Driver`] that finds peers through relays.
+//! The part of the [`Driver`] that connects to peers through relays.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,13 +19,13 @@ use crate::peer_name::peer_names;
 use crate::relay::RelayInfo;
 use crate::unreachable::one_line;
 
-/// How long a node with the larger identity waits before it dials through relays. Nodes of other software expect that
-/// only the smaller one dials, and two dials at once give two connections.
+/// How long the node with the larger peer ID waits before dialling through relays. Other software expects only the smaller ID to dial, and
+/// simultaneous dials create two connections.
 const LARGER_WAITS: Duration = Duration::from_secs(3);
 
 impl Driver {
-    /// A peer that has no connection at all is dialled through relays. One that has only circuits gets them through two relays or
-    /// peers, so that the failure of one costs no more than the time to notice it.
+    /// Schedules a peer's relayed dials. A peer with no connection at all is dialled through relays. A peer with only relayed connections
+    /// is dialled until it has two relays, so that a relay's failure costs only the time to detect it.
     pub(super) fn schedule_circuits(&mut self, peer: PeerIndex, now: Instant) {
         let delay = if self.dials_circuits_first(peer) { HEAD_START } else { LARGER_WAITS };
         if self.connections.contains_key(&peer) {
@@ -50,7 +50,7 @@ impl Driver {
         self.members.id(peer).is_some_and(|id| *self.swarm.local_peer_id() < id)
     }
 
-    /// A source of the configuration names its relay.
+    /// Handles a configured relay source that has resolved to a relay's peer ID and addresses.
     pub(super) fn on_relay_known(&mut self, source: usize, relay: RelayInfo) {
         if relay.id == *self.swarm.local_peer_id() {
             return tracing::debug!("This node is configured as its own relay");
@@ -63,7 +63,7 @@ impl Driver {
         self.swarm.behaviour_mut().gate.allow_relays(self.relays.configured());
     }
 
-    /// Dials relays, asks them for reservations, and dials peers through them.
+    /// Starts the relay work that is due: dials relays, requests reservations, and dials peers through relays.
     pub(super) fn relay_due(&mut self, now: Instant) {
         let dials = self.relays.take_dials(now).into_iter();
         for (id, addresses) in dials.filter(|(_, addresses)| !addresses.is_empty()) {
@@ -117,7 +117,7 @@ impl Driver {
         self.usable_relays().into_iter().find(|(id, _)| *id == relay).map(|(_, address)| address)
     }
 
-    /// If some peer has no direct connection to this node, it may find this node at the peers that relay.
+    /// Requests reservations at the peers that act as relays, if some peer has no direct connection and may need them to reach this node.
     pub(super) fn reserve_at_peers(&mut self) {
         if self.members.all().into_iter().all(|peer| self.is_direct(peer)) {
             return;
@@ -131,7 +131,7 @@ impl Driver {
         }
     }
 
-    /// A relay has become usable, so absent peers may be reached now.
+    /// Brings forward the relayed dials to disconnected peers, after a relay has become usable.
     pub(super) fn hurry_circuits(&mut self) {
         let now = Instant::now();
         for peer in self.circuits.absent().collect::<Vec<_>>() {
@@ -162,7 +162,7 @@ impl Driver {
         }
     }
 
-    /// A connection to a relay outside the cluster is open.
+    /// Handles a new connection to a relay outside the cluster.
     pub(super) fn on_relay_connected(
         &mut self,
         id: PeerId,
@@ -209,7 +209,7 @@ impl Driver {
         }
     }
 
-    /// Whether the listener belonged to a relay.
+    /// Handles a closed listener. Returns true if it belonged to a relay reservation.
     pub(super) fn on_listener_closed(&mut self, listener: ListenerId) -> bool {
         let relay = self.relays.listener_closed(listener, Instant::now());
         if let Some(relay) = relay {
@@ -218,7 +218,7 @@ impl Driver {
         relay.is_some()
     }
 
-    /// Dials the peer again through each relay whose circuit will soon end. Of the two nodes, the one that dialled before does that.
+    /// Redials the peer through each relay whose circuit will soon expire. Only the node that dialled the old circuit does this.
     pub(super) fn renew_circuits(&mut self, peer: PeerIndex) {
         let newest = |relay: &PeerId| self.links_of(peer).rfind(|link| link.route == Route::Through(*relay));
         let ends_soon = |link: &Link| link.is_dialled && link.since.elapsed() >= self.limits.circuit_renewal;
@@ -230,8 +230,7 @@ impl Driver {
         }
     }
 
-    /// Closes the circuits of a peer that has had a direct connection for a while. Until then, messages that are on
-    /// their way may still arrive.
+    /// Closes a peer's relayed connections once it has had a direct one for a while. The delay lets messages in flight arrive.
     pub(super) fn close_replaced_circuits(&mut self, id: &PeerId, peer: PeerIndex) {
         let Some(links) = self.connections.get(&peer).map(|links| &links.all) else { return };
         let settled = Instant::now().checked_sub(self.limits.circuit_overlap);

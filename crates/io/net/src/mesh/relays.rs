@@ -1,4 +1,4 @@
-//! The relays of a host: when it dials them, and when it asks them for reservations.
+//! Tracks a host's relays, and schedules dials and reservation requests to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,32 +13,32 @@ use super::sightings::Sighting;
 use crate::redial::Redial;
 use crate::relay::RelayInfo;
 
-/// The first pause between two dials of a relay, and between two requests for a reservation.
+/// The initial backoff between dials of a relay, and between reservation requests.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
-/// The longest of these pauses. A cluster may stand still until its relay is found again.
+/// The maximum backoff for relay dials and reservation requests. A cluster may be halted until its relay is reachable again.
 const MAX_BACKOFF: Duration = Duration::from_secs(15);
-/// A reservation is renewed after three quarters of its time. A relay that ends them sooner than this keeps the node
-/// busy for nothing.
+/// The shortest acceptable interval between reservation renewals, which happen after three quarters of the lifetime. A relay that forces
+/// faster renewals only keeps the node busy.
 const SHORTEST_RENEWAL: Duration = Duration::from_secs(30);
-/// How long a relay may be missing before the log says so.
+/// How long a relay may be unreachable before a warning is logged.
 const MISSING_FOR: Duration = Duration::from_secs(60);
-/// How often it says so.
+/// How often the warning about an unreachable relay is repeated.
 const REMIND_EVERY: Duration = Duration::from_secs(3600);
 
-/// Configured relays, and peers of the cluster that relay for others.
+/// The connection and reservation state of a host's relays: the configured ones, and cluster peers that relay for others.
 pub(crate) struct Relays {
-    /// What each source of the configuration says, by its position.
+    /// The relay that each configured source resolved to, keyed by the source's index.
     sources: BTreeMap<usize, RelayInfo>,
-    /// Configured relays that are not connected.
+    /// The dial schedule for configured relays that are not connected.
     dials: Redial<PeerId>,
     connected: BTreeMap<PeerId, Connected>,
-    /// Connected relays without a reservation.
+    /// The request schedule for connected relays that have not granted a reservation.
     requests: Redial<PeerId>,
-    /// Each reservation and each pending request has a listener, at which circuits arrive.
+    /// The listener for inbound circuits that belongs to each reservation or pending request, with its relay.
     listeners: Vec<(ListenerId, PeerId)>,
     /// When each reservation was accepted or renewed.
     accepted: BTreeMap<PeerId, Instant>,
-    /// Addresses that are not dialled for a while, because someone else answers there.
+    /// Addresses that are not dialled for a while, because a different node responds there.
     avoided: Vec<(Multiaddr, Instant)>,
     /// When to warn about each relay that is not connected.
     warnings: BTreeMap<PeerId, Instant>,
@@ -66,7 +66,7 @@ impl Relays {
         }
     }
 
-    /// A source names its relay, perhaps another one than before.
+    /// Records the relay that a configured source resolved to, which may differ from its previous one.
     pub(crate) fn learn(&mut self, source: usize, relay: RelayInfo, now: Instant) {
         self.dials.begin(relay.id, now);
         if !self.connected.contains_key(&relay.id) {
@@ -79,7 +79,7 @@ impl Relays {
         }
     }
 
-    /// A dial has failed. Returns whether to warn of it: after a while, and then hourly.
+    /// Returns true if a failed dial to this relay should be logged as a warning: first after `MISSING_FOR`, and then hourly.
     pub(crate) fn must_warn(&mut self, id: PeerId, now: Instant) -> bool {
         let due = self.warnings.get_mut(&id).filter(|due| **due <= now);
         due.map(|due| *due = now + REMIND_EVERY).is_some()
@@ -95,7 +95,7 @@ impl Relays {
         self.dials.next().into_iter().chain(self.requests.next()).min()
     }
 
-    /// Does not dial the address until then. The first address that answers ends a dial, so it would hide the others.
+    /// Stops dialling `address` until `until`. A dial ends at the first address that responds, so a wrong one would shadow the others.
     pub(crate) fn avoid(&mut self, address: &Multiaddr, until: Instant) {
         self.avoided.push((without_identities(address), until));
     }
@@ -112,7 +112,7 @@ impl Relays {
         self.dials.take_due(now).into_iter().map(addresses).collect()
     }
 
-    /// A connection to a configured relay is open.
+    /// Records a new connection to a configured relay, and schedules a reservation request.
     pub(crate) fn connected(
         &mut self,
         id: PeerId,
@@ -126,7 +126,7 @@ impl Relays {
         self.reserve(id, now);
     }
 
-    /// The connection is closed. Returns whether the relay was connected with it.
+    /// Records a closed connection. Returns true if it was the relay's current connection.
     pub(crate) fn disconnected(&mut self, id: PeerId, connection: ConnectionId, now: Instant) -> bool {
         let was_connected = self.connected.get(&id).is_some_and(|relay| relay.connection == connection);
         if was_connected {
@@ -141,7 +141,7 @@ impl Relays {
         was_connected
     }
 
-    /// A ping to a configured relay has ended. Returns how many have failed in a row.
+    /// Records the result of a ping to a configured relay. Returns the number of consecutive failures.
     pub(crate) fn pinged(&mut self, id: PeerId, connection: ConnectionId, succeeded: bool) -> u32 {
         let Some(relay) = self.connected.get_mut(&id).filter(|relay| relay.connection == connection) else {
             return 0;
@@ -150,7 +150,7 @@ impl Relays {
         relay.failed_pings
     }
 
-    /// A relay tells where it sees this node. Relays are dialled from the port on which the node listens.
+    /// Records this node's address as observed by a relay. Relays are dialled from the listen port, so the observed port is meaningful.
     pub(super) fn identified(&mut self, id: PeerId, observed: &Multiaddr) {
         if let Some(relay) = self.connected.get_mut(&id) {
             relay.sighting = relay.sighting.or(Sighting::new(observed, true));
@@ -161,34 +161,34 @@ impl Relays {
         self.connected.iter().filter_map(|(id, relay)| Some((*id, relay.sighting?)))
     }
 
-    /// The connected configured relays, each with the address that it is connected at.
+    /// Returns the configured relays that are connected, each with the address of its connection.
     pub(crate) fn all_connected(&self) -> impl Iterator<Item = (PeerId, &Multiaddr)> {
         self.connected.iter().map(|(id, relay)| (*id, &relay.address))
     }
 
-    /// Asks this connected relay for a reservation, unless there is one.
+    /// Schedules a reservation request to this connected relay, unless there is one already.
     pub(crate) fn reserve(&mut self, id: PeerId, now: Instant) {
         self.requests.begin(id, now);
     }
 
-    /// The relays to ask now for a reservation.
+    /// Returns the relays to which a reservation request is now due.
     pub(crate) fn take_requests(&mut self, now: Instant) -> Vec<PeerId> {
         let due = self.requests.take_due(now);
         due.into_iter().filter(|id| !self.listeners.iter().any(|(_, pending)| pending == id)).collect()
     }
 
-    /// The relay is no longer connected, so there is nobody to ask.
+    /// Cancels the reservation request to a relay that is no longer connected.
     pub(crate) fn cancel_request(&mut self, id: PeerId) {
         self.requests.forget(id);
         self.accepted.remove(&id);
     }
 
-    /// A request was sent.
+    /// Records that a reservation was requested from relay `id` through `listener`.
     pub(crate) fn requested(&mut self, id: PeerId, listener: ListenerId) {
         self.listeners.push((listener, id));
     }
 
-    /// The relay has accepted or renewed a reservation. Returns false if it makes the node renew it too often.
+    /// Records that the relay accepted or renewed a reservation. Returns false if the relay forces renewals too often.
     #[must_use]
     pub(crate) fn reserved(&mut self, id: PeerId, is_renewal: bool, now: Instant) -> bool {
         self.requests.connected(id, now);
@@ -196,7 +196,7 @@ impl Relays {
         !is_renewal || before.is_none_or(|before| now >= before + SHORTEST_RENEWAL)
     }
 
-    /// A listener has closed. If it belongs to a relay, the reservation has ended or was refused.
+    /// Handles a closed listener. If it belonged to a relay, whose reservation has thus ended or been rejected, returns that relay.
     pub(crate) fn listener_closed(&mut self, listener: ListenerId, now: Instant) -> Option<PeerId> {
         let position = self.listeners.iter().position(|(known, _)| *known == listener)?;
         let (_, id) = self.listeners.swap_remove(position);
@@ -205,7 +205,7 @@ impl Relays {
     }
 }
 
-/// The address of a peer behind a relay, or of this node there if `peer` is none.
+/// Builds the circuit address of `peer` behind a relay. If `peer` is `None`, builds this node's listen address at that relay.
 pub(crate) fn circuit(relay: PeerId, address: &Multiaddr, peer: Option<PeerId>) -> Multiaddr {
     let place = without_identities(address).with(Protocol::P2p(relay)).with(Protocol::P2pCircuit);
     peer.into_iter().fold(place, |circuit, peer| circuit.with(Protocol::P2p(peer)))

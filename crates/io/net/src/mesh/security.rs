@@ -1,12 +1,12 @@
-//! The choice between TLS and Noise on a connection over TCP. libp2p makes it only inside its builder of swarms, whose transport
-//! cannot be extended to names afterwards.
+//! Negotiates TLS or Noise on a TCP connection. libp2p offers this choice only inside its swarm builder, whose transport cannot be extended
+//! with host name resolution afterwards.
 
 use futures::TryFutureExt;
 use futures::future::{Either, MapOk};
 use libp2p::PeerId;
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
 
-/// Takes the peer's identity out of the result of either handshake.
+/// A security upgrade that extracts the peer ID from the result of either handshake, TLS or Noise.
 #[derive(Clone)]
 pub(super) struct EitherHandshake<U>(pub(super) U);
 

@@ -1,7 +1,7 @@
-//! The addresses of this node behind its router, as they follow from where others see it.
+//! Infers this node's addresses behind its NAT from the addresses that peers and relays observe.
 //!
-//! Each peer and relay has one voice, and only public addresses count. So one that lies adds two addresses at most, displaces no
-//! configured one, and makes nobody dial into a private network.
+//! Each peer and relay gets one vote, and only public addresses count. So a liar adds at most two addresses, displaces no configured one,
+//! and cannot make anyone dial into a private network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -10,15 +10,15 @@ use libp2p::{Multiaddr, PeerId};
 
 use crate::address::{Transport, is_public_ip, socket_of};
 
-/// The most addresses that are taken. A router that draws a port for each connection shows each peer another one.
+/// Maximum number of observed addresses to use. A NAT that assigns a new port to each connection shows each peer a different address.
 const ADDRESSES: usize = 6;
 
-/// Where the other end of a direct connection sees this node. A node knows its IPv6 addresses without help.
+/// This node's public IPv4 address, as observed by the other end of a direct connection. A node knows its IPv6 addresses without help.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sighting {
     transport: Transport,
     socket: SocketAddrV4,
-    /// Whether the connection uses the port on which this node listens. Otherwise only the IP address means something.
+    /// True if the connection uses this node's listen port. Otherwise only the observed IP address is meaningful.
     is_own_port: bool,
 }
 
@@ -33,8 +33,8 @@ impl Sighting {
     }
 }
 
-/// The addresses at which others may reach the listening sockets, those with the most voices first. Of one observer's sightings the
-/// first counts. Where no outer port was seen, the router is assumed to keep the inner one, as most do.
+/// Returns the addresses at which others may reach the listening sockets, most often observed first. Only each observer's first sighting
+/// counts. If no external port was observed, the router is assumed to preserve the internal one, as most do.
 pub(super) fn addresses(
     sightings: &[(PeerId, Sighting)],
     listening: &[(Transport, SocketAddr)],
@@ -59,7 +59,7 @@ pub(super) fn addresses(
     by_frequency(voices).into_iter().take(ADDRESSES).collect()
 }
 
-/// The IP address with the most voices.
+/// Returns the IP address that the most observers report.
 pub(super) fn public_ip(sightings: &[(PeerId, Sighting)]) -> Option<Ipv4Addr> {
     by_frequency(first_of_each(sightings).map(|(_, ip)| ip)).first().copied()
 }

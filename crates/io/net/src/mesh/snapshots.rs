@@ -1,4 +1,4 @@
-//! The part of the [`Driver`] that tells its host what it knows of addresses and ways.
+//! The part of the [`Driver`] that builds a snapshot of the known addresses and routes for its host.
 
 use qbft::PeerIndex;
 use tokio::time::Instant;

@@ -21,7 +21,7 @@ use crate::subprotocol::MAX_GUESTS;
 use crate::visitors::Visitors;
 use crate::{containment, gate, streams};
 
-/// Everything that happens on connections.
+/// The swarm's combined network behaviour: all libp2p protocols that run on its connections.
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
     pub(crate) gate: gate::Behaviour,
@@ -34,13 +34,13 @@ pub(crate) struct Behaviour {
     pub(super) hole_punching: Contained<dcutr::Behaviour>,
 }
 
-/// How often peers are asked to identify themselves again.
+/// How often the identify request to a peer is repeated.
 const IDENTIFY_INTERVAL: Duration = Duration::from_secs(300);
 
-/// A swarm that listens.
+/// A swarm whose listeners are open.
 pub(crate) struct ListeningSwarm {
     pub(crate) swarm: Swarm<Behaviour>,
-    /// The addresses it listens on, with their real ports.
+    /// The listen addresses, with the ports that were actually bound.
     pub(crate) listening: Vec<Multiaddr>,
     pub(crate) opened: Opened<BehaviourEvent>,
 }
@@ -108,10 +108,10 @@ fn build_swarm(
         .build())
 }
 
-/// Relays between peers of the cluster and guests of its subprotocols. The gate refuses everyone else except visitors.
+/// Builds the relay server for cluster peers and subprotocol guests. The gate rejects everyone else except visitors.
 ///
-/// Any node can help: two peers that both are connected to it may not reach each other. The limits leave room for a
-/// cluster in which all others depend on this node, and end what one peer could use up.
+/// Every node acts as a relay, because two peers that can both reach it may be unable to reach each other. The limits allow for a cluster
+/// in which all other nodes depend on this one, and cap what a single peer can use.
 fn relay_server(me: PeerId, others: usize, visitors: Visitors) -> Contained<relay::Behaviour> {
     let is_no_visitor = move |id: PeerId, _: &Multiaddr, _| !visitors.contains(&id);
     let config = relay::Config {

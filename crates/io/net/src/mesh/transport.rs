@@ -1,4 +1,4 @@
-//! The transports of a host: TCP, QUIC and circuits through relays, each secured, multiplexed and within the limits of its peer.
+//! Builds a host's transports: TCP, QUIC and relayed circuits. Each is encrypted, multiplexed and subject to per-peer limits.
 
 use std::io;
 
@@ -17,7 +17,7 @@ use crate::limits::Limits;
 use crate::multiplexer::{Quotas, Yamux};
 use crate::name_lookup::WithNames;
 
-/// Streams per connection. More than both sides keep open at once.
+/// Maximum streams per connection, which is more than both sides together ever keep open.
 const STREAMS_PER_CONNECTION: usize = 1024;
 
 type Secured = Boxed<(PeerId, StreamMuxerBox)>;
@@ -64,7 +64,7 @@ where
         .boxed())
 }
 
-/// QUIC bounds the unread bytes of a connection itself. That window counts against the peer's allowance as a whole.
+/// Builds the QUIC transport. QUIC limits a connection's unread bytes itself, so the whole receive window counts against the peer's quota.
 fn quic(keys: &Keypair, quotas: Quotas, window: usize) -> Secured {
     let mut config = quic::Config::new(keys);
     config.max_connection_data = u32::try_from(window).unwrap_or(u32::MAX);

@@ -1,7 +1,7 @@
-//! Ends the waits on a stream when this node closes its connection.
+//! Fails a stream's pending reads and writes when this node closes the connection.
 //!
-//! Yamux wakes the streams of a connection that breaks or that the other side closes, but not of one that is closed here. A sender would
-//! not learn that its messages may be lost, and a receiver would keep one of the peer's slots for ever.
+//! Yamux wakes the streams of a connection that breaks or is closed remotely, but not of one that is closed locally. Without this, a sender
+//! would not learn that its messages may be lost, and a receiver would hold one of the peer's stream slots forever.
 
 use std::io;
 use std::pin::Pin;
@@ -17,7 +17,7 @@ impl ClosingWatch {
         ClosingWatch(Box::pin(closing.clone().cancelled_owned()))
     }
 
-    /// Passes on the result of a read or write. If that has to wait, it fails as soon as the connection is closed.
+    /// Passes through the result of polling a read or write. If that is pending, fails it as soon as the connection is closed.
     pub(super) fn guard<T>(
         &mut self,
         cx: &mut Context<'_>,

@@ -1,7 +1,7 @@
-//! What a peer has sent on the streams of all its connections and nobody has read yet, and what happens when that is too much.
+//! Per-peer quotas on received but unread bytes, across all streams and connections.
 //!
-//! The stream that holds most is reset, and the connection stays. The excess need not be the peer's doing: it may relay a circuit for
-//! somebody else. To stop reading instead would hold up the votes behind that stream.
+//! When a peer exceeds its quota, the stream that buffers the most is reset, and the connection stays open. The peer may not be at fault,
+//! because it may be relaying a circuit for someone else. Pausing reads instead would delay the consensus votes behind that stream.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -10,16 +10,16 @@ use std::task::{Context, Poll, Waker};
 use libp2p::PeerId;
 use parking_lot::Mutex;
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's name in log filters and in the JSON log.
 const LOG_TARGET: &str = "net::multiplexer::allowance";
 
-/// What it takes to keep a frame beside its data, here and in the multiplexer. Frames of one byte would otherwise cost nearly nothing.
+/// The memory overhead of buffering one frame, here and in the multiplexer. Without it, one-byte frames would count as almost free.
 const FRAME_OVERHEAD: usize = 160;
 
-/// A stream, until its user drops it or it is reset.
+/// A shared handle to a Yamux stream. It becomes `None` when the stream's user drops it, or when it is reset.
 pub(super) type Slot = Arc<Mutex<Option<yamux::Stream>>>;
 
-/// The allowance of each connected peer.
+/// Each connected peer's quota of unread bytes.
 #[derive(Clone)]
 pub(crate) struct Quotas {
     limit: usize,
@@ -31,7 +31,7 @@ impl Quotas {
         Quotas { limit, all: Arc::default() }
     }
 
-    /// The allowance that all connections of the peer share, also those that are closing.
+    /// Returns the quota that all of the peer's connections share, including those that are closing.
     pub(crate) fn of(&self, peer: PeerId) -> Quota {
         let mut all = self.all.lock();
         all.retain(|_, account| account.strong_count() > 0);
@@ -43,47 +43,47 @@ impl Quotas {
     }
 }
 
-/// How many unread bytes a peer may have, and has.
+/// One peer's limit on unread bytes, and its current usage.
 #[derive(Clone)]
 pub(crate) struct Quota(Arc<Mutex<Account>>);
 
 #[derive(Default)]
 struct Account {
     limit: usize,
-    /// The bytes of all streams and windows.
+    /// The total of all streams' unread bytes and all reserved receive windows.
     held: usize,
     windows: usize,
-    /// The peer, until the log has named it.
+    /// The peer to name in the warning about an exceeded quota. `None` once that has been logged.
     to_name: Option<PeerId>,
-    /// Streams and connections have keys of their own, since a peer can use a stream's number again.
+    /// The counter for stream and connection keys. Yamux stream IDs cannot serve as keys, because a peer can reuse them.
     next_key: u64,
     streams: BTreeMap<u64, Unread>,
     connections: BTreeMap<u64, Link>,
 }
 
-/// The frames that the multiplexer holds for a stream. It keeps each until its last byte is read.
+/// The frames that the multiplexer buffers for one stream. Each frame is kept until its last byte is read.
 struct Unread {
     connection: u64,
     number: u32,
-    /// `None` once the stream is dropped or reset.
+    /// The stream's handle, or `None` once it is dropped or reset.
     slot: Option<Slot>,
     lengths: VecDeque<usize>,
-    /// How much of the first frame is read.
+    /// How many bytes of the first frame have been read.
     read: usize,
     bytes: usize,
 }
 
 #[derive(Default)]
 struct Link {
-    /// The key of each stream, by its number.
+    /// Maps each Yamux stream ID to the stream's key.
     keys: BTreeMap<u32, u64>,
-    /// Streams that have ended here. The multiplexer goes on filling them until it can write their end.
+    /// Streams that were dropped or reset locally. The multiplexer keeps buffering their data until it can send their closing frame.
     ended: Vec<u64>,
-    /// The length of the frame that has just opened a stream, which has no key yet.
+    /// The data length of the frame that just opened a stream, which has no key yet.
     opening: usize,
-    /// Whether the latest write had to wait.
+    /// True if the last write to the socket would have blocked.
     is_blocked: bool,
-    /// Waits until the peer is within its allowance again.
+    /// The waker of the reading task, which is woken when the peer is back within its quota.
     reader: Option<Waker>,
 }
 
@@ -115,7 +115,7 @@ impl Account {
         }
     }
 
-    /// Drops the stream. Its bytes count until its connection has let go of them.
+    /// Drops the stream. Its bytes keep counting until the multiplexer has released them.
     fn end(&mut self, key: u64) {
         let Some(stream) = self.streams.get_mut(&key) else { return };
         let Some(slot) = stream.slot.take() else { return };
@@ -138,7 +138,7 @@ impl Account {
         self.release(stream.bytes);
     }
 
-    /// Resets the stream that holds most, unless more than that is about to be freed anyway.
+    /// Resets the stream with the most unread bytes, unless at least that much is about to be freed anyway.
     fn make_room(&mut self) {
         let ended: usize =
             self.streams.values().filter(|stream| stream.slot.is_none()).map(|stream| stream.bytes).sum();
@@ -152,13 +152,13 @@ impl Account {
 }
 
 impl Quota {
-    /// An allowance that nothing else shares.
+    /// Creates a standalone quota that is not shared with other connections.
     pub(crate) fn of_its_own(limit: usize) -> Quota {
         Quota(Arc::new(Mutex::new(Account { limit, ..Account::default() })))
     }
 
-    /// Counts the receive window of a connection that bounds its unread bytes itself. `None` if such windows would take more than three
-    /// quarters of the allowance.
+    /// Reserves quota for the receive window of a connection that limits its own unread bytes. Returns `None` if such windows would take
+    /// more than three quarters of the quota.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<Window> {
         let mut account = self.0.lock();
         if account.windows + bytes > account.limit / 4 * 3 {
@@ -176,7 +176,7 @@ impl Quota {
         Share { quota: self.clone(), key }
     }
 
-    /// The user of the stream has read so many bytes.
+    /// Records that `bytes` were read from the stream, and releases the fully read frames from the quota.
     pub(super) fn note_read(&self, key: u64, bytes: usize) {
         let mut account = self.0.lock();
         let Some(stream) = account.streams.get_mut(&key) else { return };
@@ -190,7 +190,7 @@ impl Quota {
         account.release(freed);
     }
 
-    /// The user of the stream has dropped it.
+    /// Records that the stream's user has dropped it.
     pub(super) fn end(&self, key: u64) {
         self.0.lock().end(key);
     }
@@ -201,7 +201,7 @@ impl Quota {
     }
 }
 
-/// A receive window that counts against an allowance until it is dropped.
+/// A receive window that counts against a quota until it is dropped.
 pub(crate) struct Window {
     quota: Quota,
     bytes: usize,
@@ -215,7 +215,7 @@ impl Drop for Window {
     }
 }
 
-/// One connection's part of an allowance.
+/// One connection's handle to its peer's quota.
 pub(super) struct Share {
     pub(super) quota: Quota,
     key: u64,
@@ -226,7 +226,7 @@ impl Share {
         self.quota.0.lock().connections.get_mut(&self.key).map(change).unwrap_or_default()
     }
 
-    /// Counts a new stream from now on, and returns its key. One that the peer has opened begins with the data of the opening frame.
+    /// Starts tracking a new stream, and returns its key. An inbound stream starts with the data of its opening frame.
     pub(super) fn open(&self, number: u32, slot: Slot, is_inbound: bool) -> u64 {
         let mut account = self.quota.0.lock();
         let key = account.new_key();
@@ -246,7 +246,8 @@ impl Share {
         key
     }
 
-    /// A frame has arrived whole, with so many bytes of data. The multiplexer discards data for a stream that it does not have.
+    /// Records a complete frame with `length` bytes of data. Data for an unknown stream is not counted, because the multiplexer discards
+    /// it.
     pub(super) fn note_frame(&self, number: u32, opens_stream: bool, length: usize) {
         let mut account = self.quota.0.lock();
         let Some(link) = account.connections.get_mut(&self.key) else { return };
@@ -257,7 +258,7 @@ impl Share {
         }
     }
 
-    /// Ready when the connection may read another frame.
+    /// Returns `Ready` once the peer is within its quota, so that the connection may read another frame.
     pub(super) fn poll_room(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut account = self.quota.0.lock();
         if account.held <= account.limit {
@@ -272,7 +273,8 @@ impl Share {
         self.with_link(|link| link.is_blocked = is_blocked);
     }
 
-    /// Lets the multiplexer work. If it has come to rest with nothing left to write, it has let go of the streams that had ended before.
+    /// Runs `work`, which polls the multiplexer. If that ends idle with nothing left to write, the multiplexer has released the streams
+    /// that ended earlier, so their bytes stop counting.
     pub(super) fn during<T>(&self, work: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let ended = self.with_link(|link| link.ended.len());
         let result = work();

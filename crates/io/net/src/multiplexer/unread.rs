@@ -1,7 +1,7 @@
-//! Tells a peer's allowance what arrives on a connection, and what is read of it.
+//! Meters the bytes that arrive on a connection and that are read from its streams, for the peer's quota.
 //!
-//! The protocol lets the other side send 256 KiB on each new stream unasked, and the multiplexer does not tell how much it holds. So the
-//! heads of its frames are read a second time here, on their way in.
+//! Yamux lets the remote side send 256 KiB on each new stream up front, and the multiplexer does not expose how much it buffers. So
+//! incoming frame headers are parsed a second time here.
 
 use std::io;
 use std::pin::Pin;
@@ -15,19 +15,19 @@ use tokio_util::sync::CancellationToken;
 use super::closing::ClosingWatch;
 use super::quota::{Quota, Share, Slot};
 
-/// The bytes of a frame's head: version, type, two of flags, four of the stream's number, four of the length.
+/// The size of a Yamux frame header: version (1 byte), type (1), flags (2), stream ID (4) and length (4).
 const HEAD: usize = 12;
 
-/// The type of a frame with data, and the flag of one that opens a stream.
+/// Yamux's frame type for data, and its flag for opening a stream.
 const DATA: u8 = 0;
 const SYN: u8 = 1;
 
-/// A stream whose unread frames are counted. It fails from the moment at which it is reset for them.
+/// A stream whose unread frames count against the peer's quota. If it is reset for exceeding the quota, all further I/O fails.
 pub(crate) struct Stream {
     slot: Slot,
     quota: Quota,
     key: u64,
-    /// Different tasks may read and write, so each has a watch.
+    /// Separate watches for reading and writing, which may happen in different tasks.
     reader: ClosingWatch,
     writer: ClosingWatch,
 }
@@ -99,11 +99,11 @@ impl AsyncWrite for Stream {
     }
 }
 
-/// The socket below the multiplexer. It begins no frame while the peer exceeds its allowance.
+/// Wraps the socket below the multiplexer to count incoming frames. It does not start reading a frame while the peer exceeds its quota.
 pub(super) struct Metered<C> {
     socket: C,
     share: Arc<Share>,
-    /// The head of the frame that is arriving, and how much of the frame is there.
+    /// The header of the frame being received, and how many of the frame's bytes have arrived.
     head: [u8; HEAD],
     arrived: usize,
 }
@@ -117,7 +117,7 @@ impl<C> Metered<C> {
         u32::from_be_bytes([0, 1, 2, 3].map(|byte| self.head[at + byte]))
     }
 
-    /// The bytes that are missing of the head, or else of the frame.
+    /// Returns the number of bytes still missing from the header or, once that is complete, from the frame.
     fn missing(&self) -> usize {
         let data = if self.arrived >= HEAD && self.head[1] == DATA { self.number(8) as usize } else { 0 };
         data.saturating_add(HEAD) - self.arrived

@@ -37,8 +37,8 @@ pub(crate) async fn receive_consensus(
     Ok(())
 }
 
-/// Whether only Phalanx nodes exchange partial signatures of the duty: other programs have not settled its number or its form
-/// (docs/protocol/wire.md 3.1).
+/// Returns true if only Phalanx nodes exchange partial signatures for this kind of duty, because other software has not finalised its type
+/// number or format (docs/protocol/wire.md 3.1).
 pub(crate) const fn is_among_phalanx(kind: DutyKind) -> bool {
     matches!(kind, DutyKind::Payload | DutyKind::BuilderRequests)
 }

@@ -1,4 +1,4 @@
-//! Peer information: each node asks each peer once a minute. The request contains the node's own information
+//! The peer information protocol: each node queries each peer once a minute, and includes its own information in the request
 //! (docs/protocol/wire.md 2.5).
 
 use std::sync::Arc;
@@ -28,10 +28,10 @@ use crate::peer_map::PeerMap;
 const SUITE_VERSION: &str = "v1.10.0";
 /// The name of this program in peer information.
 const CLIENT: &str = "phalanx";
-/// The first pause after a peer has said that it cannot do its duties. Mostly it has just started.
+/// The initial backoff before querying a peer again after it reports that it cannot perform its duties. Usually it has just started.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
-/// The information about this node. Clones share it.
+/// The peer information that this node sends about itself. Clones share it.
 #[derive(Clone)]
 pub(crate) struct LocalPeerInfo(Arc<Mutex<PeerInfo>>);
 
@@ -66,7 +66,7 @@ impl LocalPeerInfo {
         change(&mut self.0.lock())
     }
 
-    /// Shows this node in the metrics of peer information.
+    /// Publishes this node's own information in the peer information metrics.
     pub(crate) fn show(&self, name: &str, metrics: &Metrics) {
         metrics.peer_info.show(name, &self.0.lock(), None);
     }
@@ -78,33 +78,33 @@ impl LocalPeerInfo {
     }
 }
 
-/// Peers order a node's reports by their timestamps, so two reports must differ even on a coarse clock. A clock that is set back is
-/// followed, because peers also compare the timestamp with their own clocks.
+/// Returns the timestamp for this node's next report. Peers order reports by timestamp, so two must differ even on a coarse clock. If the
+/// clock is set back, the timestamp follows it, because peers also compare it with their own clocks.
 fn next_timestamp(previous_ns: i64, now_ns: i64) -> i64 {
     const MAX_ADJUSTMENT_NS: i64 = 1_000_000;
     if (0..MAX_ADJUSTMENT_NS).contains(&(previous_ns - now_ns)) { previous_ns + 1 } else { now_ns }
 }
 
-/// Peers refuse a hash that is neither 7 hex digits nor `unknown`.
+/// Returns `hash` if it is 7 hex digits, and `unknown` otherwise. Peers reject anything else.
 fn proper_git_hash(hash: &str) -> String {
     let proper = hash.len() == 7 && hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     if proper { hash } else { "unknown" }.to_owned()
 }
 
-/// Unix nanoseconds.
+/// Returns the current Unix time in nanoseconds.
 pub(crate) fn now_ns() -> i64 {
     // A clock before 1970 or after 2262 is shown as 1970.
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(elapsed.as_nanos()).unwrap_or(0)
 }
 
-/// Answers a request. The request's content does not matter, and a write fails only when the peer is gone.
+/// Responds with this node's peer information. The request's content does not matter, and a write fails only if the peer is gone.
 pub(crate) async fn respond(local_info: &LocalPeerInfo, stream: &mut Stream) {
     let _ = local_info.now().write(stream).await;
 }
 
-/// Passes on the information in a peer's request, because a peer announces a change of its ability with a request. Other programs' requests
-/// are ignored, whatever they contain.
+/// Forwards the peer information in a request to the node, because peers use requests to announce a change in their ability to sign.
+/// Requests from other software are ignored, whatever they contain.
 pub(crate) async fn receive_announcement(
     decoder: &Decoder,
     peer: PeerIndex,
@@ -118,7 +118,7 @@ pub(crate) async fn receive_announcement(
     Ok(())
 }
 
-/// Asks one peer for its information when it connects, and then at intervals.
+/// The task that requests one peer's information when it connects, and periodically after that.
 pub(crate) struct PeerInfoClient {
     pub(crate) requester: Requester,
     pub(crate) peer_map: Arc<PeerMap>,
@@ -149,13 +149,13 @@ impl PeerInfoClient {
             let refresh = Arc::clone(&self.refresh_peer_info).notified_owned();
             let has_response = self.query(&mut shown).await;
 
-            // A peer that has not answered or is not able is asked again sooner, with pauses that double.
+            // A peer that did not respond, or cannot perform its duties, is queried again sooner, with exponential backoff.
             let is_unable = shown.as_ref().is_some_and(|info| info.is_able == Some(false));
             if std::mem::replace(&mut last_session, session) != session {
                 backoff = Backoff::new(INITIAL_BACKOFF, interval);
             }
             if has_response && !is_unable {
-                // Only a new session shortens the pause again.
+                // Only a new session shortens the interval again.
                 backoff = Backoff::new(interval, interval);
             }
 
@@ -168,7 +168,7 @@ impl PeerInfoClient {
         }
     }
 
-    /// Returns whether the peer has sent its information.
+    /// Requests the peer's information once, and reports it to the node and the metrics. Returns true if the peer responded.
     async fn query(&self, shown: &mut Option<PeerInfo>) -> bool {
         let Requester { peer, event_queues, .. } = &self.requester;
         let begun = Instant::now();
@@ -215,7 +215,7 @@ impl PeerInfoClient {
     }
 }
 
-/// The peer's clock minus ours, assuming that the answer took half of the round trip.
+/// Returns the peer's clock minus ours, assuming that the response took half of the round trip.
 fn clock_offset_ns(sent_at_ns: i64, now_ns: i64, round_trip: Duration) -> i64 {
     let half = i64::try_from(round_trip.as_nanos() / 2).unwrap_or(i64::MAX);
     sent_at_ns.saturating_sub(now_ns.saturating_sub(half))

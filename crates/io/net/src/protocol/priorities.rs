@@ -24,13 +24,13 @@ use crate::fault::PeerFault;
 use crate::frame::Frame;
 use crate::peer_map::peer_id;
 
-/// The versions of the protocol suite that this node speaks: v1.11 and all before.
+/// The latest minor version of Charon's protocol suite that this node supports. It supports all earlier ones too.
 const LATEST_MINOR_VERSION: u32 = 11;
 
-/// How many messages of one peer are kept. A peer sends new priorities once an epoch.
+/// How many priority messages are kept per peer. A peer sends new priorities once per epoch.
 const KEPT: usize = 2;
 
-/// This node's priorities, and those received from peers.
+/// The state of Charon's priority protocol: this node's priorities, and those received from peers.
 pub(crate) struct Exchange {
     key: NodeKey,
     peer_id: String,
@@ -149,8 +149,8 @@ impl Exchange {
     ) -> Result<SignedPriorities, RequestError> {
         let class = Class::Priorities;
         let old = StreamProtocol::new(OLD_PRIORITIES);
-        // With a second name the peer's answer to the first is awaited. The second is only understood as the first of a
-        // stream.
+        // Offering a second name makes libp2p wait for the peer's response to the first. The old name is only understood as the first one
+        // on a stream, so it needs a new stream.
         let (name, mut stream) = peer.open(vec![class.protocol(), old.clone()]).await?;
         if name == old {
             (_, stream) = peer.open(vec![old]).await?;
@@ -166,7 +166,7 @@ impl Exchange {
     }
 }
 
-/// This node's priorities, under Charon's names.
+/// Builds this node's priorities for versions, protocols and proposal types, under Charon's topic names.
 fn topics(takes_builders: bool) -> Vec<Topic> {
     let topic = |topic: &str, priorities| Topic { topic: topic.to_owned(), priorities };
     let versions = (0..=LATEST_MINOR_VERSION).rev().map(|minor| format!("v1.{minor}"));

@@ -1,4 +1,4 @@
-//! A request to a peer that is answered on the same stream.
+//! Sends a request to a peer, and reads the response from the same stream.
 
 use std::io;
 
@@ -34,15 +34,15 @@ pub(crate) struct Requester {
 
 /// Why a request failed.
 pub(crate) enum RequestError {
-    /// The peer sent an invalid answer.
+    /// The peer sent an invalid response.
     Peer(PeerFault),
-    /// The request did not reach the peer, or its answer did not come back.
+    /// The request did not reach the peer, or its response did not arrive.
     Network(SendError),
 }
 
 impl RequestError {
-    /// An answer that does not come is no fault. A connection may close under the request, a peer that does not take part closes the
-    /// stream, and one that does not speak the protocol refuses it only when the stream is read.
+    /// Classifies an error while reading a response. A missing response is not a peer fault: the connection may have closed, a peer that
+    /// does not take part closes the stream, and an unsupported protocol is only rejected when the stream is read.
     fn of_response(class: Class, error: FrameError) -> RequestError {
         match error {
             FrameError::Incomplete => stream_error(io::ErrorKind::UnexpectedEof.into()).into(),
@@ -59,7 +59,8 @@ impl From<SendError> for RequestError {
 }
 
 impl Requester {
-    /// Sends the request and reads the answer. `request` is called when the stream is open, as it may hold the time.
+    /// Opens a stream, sends the request and reads the response. `request` is only called once the stream is open, because the message may
+    /// contain a timestamp.
     pub(crate) async fn request(&self, request: impl FnOnce() -> Frame) -> Result<Bytes, RequestError> {
         let (_, stream) = self.open(vec![self.class.protocol()]).await?;
         self.send(stream, request).await
@@ -73,7 +74,7 @@ impl Requester {
         Ok(self.control.open(self.id, protocols).await.map_err(SendError::from)?)
     }
 
-    /// Sends the request on an open stream and reads the answer.
+    /// Sends the request on an open stream and reads the response.
     pub(crate) async fn send(
         &self,
         mut stream: Stream,
@@ -94,7 +95,7 @@ impl Requester {
     }
 }
 
-/// Decodes the answer of a peer. It is the peer's fault if the decoder refuses the answer, or panics.
+/// Decodes a peer's response. If the decoder rejects it or panics, that counts as the peer's fault.
 pub(crate) fn decode_response<T>(
     class: Class,
     decode: impl FnOnce() -> Result<T, Reject>,

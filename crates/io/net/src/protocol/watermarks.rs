@@ -1,8 +1,7 @@
-//! The rollback check between Phalanx nodes (docs/protocol/rollback-check.md): a node asks its peers what they have seen
-//! it sign.
+//! The rollback check between Phalanx nodes (docs/protocol/rollback-check.md): a node queries its peers for what they have seen it sign.
 //!
-//! The answer goes back on the stream of the query. If an operator runs two nodes with one key, the peer is connected to
-//! both, and only the stream leads to the node that asked.
+//! The response is sent on the query's stream. If an operator runs two nodes with one key, the peer is connected to both, and only that
+//! stream identifies the node that sent the query.
 
 use duty::{WatermarkQuery, WatermarkReply};
 use libp2p::Stream;
@@ -20,21 +19,21 @@ use crate::frame::{Frame, Received};
 use crate::send::SendError;
 use crate::streams::OpenError;
 
-/// Queries to one peer that may wait for an answer at once.
+/// Maximum number of pending queries to one peer.
 const MAX_PENDING: usize = 8;
 
-/// Why a peer did not answer a query.
+/// The reason why a rollback check query got no valid response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatermarkQueryError {
     /// The peer does not speak the protocol.
     #[error("the peer does not support {}", Class::Watermarks.id())]
     Unsupported,
-    /// The peer is not connected, too slow, or sent an invalid answer, which is reported as its fault.
+    /// The peer is not connected, was too slow, or sent an invalid response, which is reported as a peer fault.
     #[error("the peer did not respond")]
     Failed,
 }
 
-/// Queues a peer's query for the node and sends the node's answer.
+/// Queues a peer's query for the node, and sends back the node's response.
 pub(crate) async fn receive(
     decoder: &Decoder,
     from: PeerIndex,
@@ -54,7 +53,7 @@ pub(crate) async fn receive(
     Ok(())
 }
 
-/// Asks one peer what it has seen this node sign.
+/// The client that queries one peer for what it has seen this node sign.
 pub(crate) struct WatermarkClient {
     requester: Requester,
     slots: Semaphore,

@@ -1,4 +1,4 @@
-//! Keeps faults of a libp2p behaviour from ending the host.
+//! Keeps a panic in a libp2p behaviour from stopping the host.
 
 use std::task::{Context, Poll};
 
@@ -13,17 +13,17 @@ use libp2p::{Multiaddr, PeerId, dcutr, relay};
 
 use crate::containment::contain;
 
-/// A behaviour that loses an event instead of panicking.
+/// Wraps a behaviour so that a panic while handling a connection event only loses that event.
 ///
-/// libp2p's relay panics when reports of a connection come in an order that it does not expect, and the other side can
-/// cause that: a client by renewing its reservation at the moment it ends, a relay by accepting one and disconnecting.
-/// The panics come before any change, so the behaviour goes on.
+/// libp2p's relay panics when a connection's events arrive in an unexpected order, which the remote side can cause: a client by renewing
+/// its reservation just as it expires, or a relay by accepting one and disconnecting. These panics occur before any state changes, so the
+/// behaviour can continue.
 ///
-/// It also keeps the addresses behind relays from being announced, and leaves it to the driver which addresses are this node's.
+/// The wrapper also keeps relayed addresses from being announced, so that only the driver decides on this node's addresses.
 pub(crate) struct Contained<B>(pub(crate) B);
 
 impl Contained<relay::Behaviour> {
-    /// Starts to relay. A reservation must name an address of the relay.
+    /// Enables the relay server. It needs `addresses` because every reservation must contain one of the relay's addresses.
     pub(crate) fn enable(&mut self, addresses: &[Multiaddr]) {
         self.0.set_status(Some(relay::Status::Enable));
         for addr in addresses {
@@ -33,7 +33,7 @@ impl Contained<relay::Behaviour> {
 }
 
 impl Contained<dcutr::Behaviour> {
-    /// Names an address at which a peer on a later circuit may punch a hole.
+    /// Adds a candidate address for hole punching on future relayed connections.
     pub(crate) fn offer(&mut self, addr: &Multiaddr) {
         self.0.on_swarm_event(FromSwarm::NewExternalAddrCandidate(NewExternalAddrCandidate { addr }));
     }

@@ -1,4 +1,4 @@
-//! Asks relays for their addresses over HTTP, again and again, because they move.
+//! Polls relays over HTTP for their addresses, which can change.
 
 use std::time::Duration;
 
@@ -14,34 +14,34 @@ use tokio_util::task::TaskTracker;
 use super::source::{from_address, from_response};
 use super::{RelayConfig, RelayInfo, RelaySource};
 
-/// How long an answer may take.
+/// Timeout for a relay's HTTP response.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest answer, in bytes.
+/// Maximum size of a relay's HTTP response.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
-/// How often a relay is asked for its address.
+/// How often a relay is polled for its address.
 const INTERVAL: Duration = Duration::from_secs(120);
-/// The pause after the first failure; it doubles up to the interval.
+/// The backoff after the first failed lookup. It doubles up to `INTERVAL`.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
-/// How often a failure is logged.
+/// Minimum interval between warnings about a failing lookup.
 const REMIND_EVERY: Duration = Duration::from_secs(3600);
 
-/// What a source says: its position in the configuration, and its relay.
+/// A resolved relay source: its index in the configuration, and the relay's peer ID and addresses.
 pub(crate) type SourceResult = (usize, RelayInfo);
 
-/// The configured relays whose addresses are known, and the coming answers of the others.
+/// The configured relays: those whose addresses are already known, and a channel of lookup results for the others.
 pub(crate) struct Queries {
     pub(crate) known: Vec<SourceResult>,
     pub(crate) responses: mpsc::Receiver<SourceResult>,
 }
 
 impl Queries {
-    /// Starts to ask.
+    /// Spawns a polling task for each relay that is configured by URL.
     pub(crate) fn start(
         config: &RelayConfig,
         tasks: &TaskTracker,
         shutdown: &CancellationToken,
     ) -> Result<Queries, reqwest::Error> {
-        // One place for each source: an answer replaces the one before.
+        // The channel has room for one response per source, since each response supersedes the previous one.
         let (sender, responses) = mpsc::channel(config.sources.len().max(1));
         let mut known = Vec::new();
         let mut client = None;
@@ -69,7 +69,7 @@ fn http_client(config: &RelayConfig) -> Result<Client, reqwest::Error> {
     https::outward_client(config.tls.clone()).redirect(Policy::limited(3)).build()
 }
 
-/// Asks until the host stops listening.
+/// Polls one relay's URL for its addresses, until the receiver of `responses` is dropped.
 async fn poll_relay(client: Client, url: Url, position: usize, responses: mpsc::Sender<SourceResult>) {
     let relay = RelaySource::Url(url.clone());
     let mut backoff = Backoff::new(INITIAL_BACKOFF, INTERVAL);

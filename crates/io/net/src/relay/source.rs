@@ -1,4 +1,4 @@
-//! What an operator writes to name a relay, and what relays say about themselves over HTTP.
+//! Parses relay settings, and the addresses that relays publish over HTTP.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,25 +12,25 @@ use super::RelayInfo;
 use crate::address::{is_dialable, tcp_address};
 use crate::peer_map::peer_id;
 
-/// Addresses kept of one relay.
+/// Maximum number of addresses kept per relay.
 const ADDRESSES: usize = 8;
 
-/// A configured relay.
+/// A relay as the operator configures it: a multiaddr, or a URL at which to look one up.
 #[derive(Clone, PartialEq, Eq)]
 pub enum RelaySource {
-    /// A relay with its address: a multiaddr that ends with the relay's identity.
+    /// A multiaddr that ends with the relay's peer ID.
     Address(Multiaddr),
-    /// Where to ask for a relay's address.
+    /// A URL that returns the relay's addresses.
     Url(Url),
 }
 
-/// Why a text does not name a relay.
+/// An error while parsing a relay setting.
 #[derive(Debug, thiserror::Error)]
 pub enum RelaySourceError {
-    /// Neither of the two forms.
+    /// The text is neither an HTTP(S) URL nor a multiaddr that ends with a peer ID.
     #[error("a relay must be a URL (https://…) or a multiaddr that ends with /p2p/ and the relay's peer ID")]
     Form,
-    /// Its transport is unknown.
+    /// The multiaddr uses a transport other than TCP or QUIC.
     #[error(
         "a relay address must use TCP or QUIC: /dns/HOST/tcp/PORT/p2p/ID or /dns/HOST/udp/PORT/quic-v1/p2p/ID"
     )]
@@ -38,7 +38,7 @@ pub enum RelaySourceError {
 }
 
 impl RelaySource {
-    /// Whether it is an address of the node with this key.
+    /// Returns true if this source is a multiaddr whose peer ID belongs to `key`.
     pub fn is_node(&self, key: &NodePublicKey) -> bool {
         matches!(self, RelaySource::Address(address) if split(address).is_some_and(|(id, _)| id == peer_id(key)))
     }
@@ -62,7 +62,7 @@ impl FromStr for RelaySource {
     }
 }
 
-/// Without the path, the user and the password of a URL, which may be secret.
+/// Omits a URL's path, user name and password, which may be secret.
 impl fmt::Display for RelaySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -78,15 +78,15 @@ impl fmt::Debug for RelaySource {
     }
 }
 
-/// The relay that an address with an identity names.
+/// Converts a multiaddr to a `RelayInfo`. Returns `None` if it does not end with a peer ID.
 pub(super) fn from_address(address: &Multiaddr) -> Option<RelayInfo> {
     let (id, place) = split(address)?;
     Some(RelayInfo { id, addresses: vec![place] })
 }
 
-/// A relay's answer over HTTP: a JSON list of multiaddrs, or a node record.
+/// Parses a relay's HTTP response, which is a JSON list of multiaddrs or a node record (ENR).
 ///
-/// Of a list the first relay counts, as one server is one relay, with the addresses that this node can dial.
+/// One server is one relay, so only the first peer ID in a list is used, with those of its addresses that this node can dial.
 pub(super) fn from_response(response: &[u8]) -> Result<RelayInfo, &'static str> {
     let text = std::str::from_utf8(response).map_err(|_| "the response is not text")?.trim();
     if text.starts_with("enr:") {
@@ -103,7 +103,7 @@ pub(super) fn from_response(response: &[u8]) -> Result<RelayInfo, &'static str> 
     Ok(RelayInfo { id, addresses: addresses.take(ADDRESSES).collect() })
 }
 
-/// The identity at an address' end, and what is before it.
+/// Splits a multiaddr into its trailing peer ID and the rest.
 fn split(address: &Multiaddr) -> Option<(PeerId, Multiaddr)> {
     let mut place = address.clone();
     match place.pop() {

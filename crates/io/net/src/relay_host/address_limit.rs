@@ -15,12 +15,13 @@ use libp2p::{Multiaddr, PeerId};
 
 use crate::gate::ip;
 
-/// One address has as many connections as it may have.
+/// The error for a connection from an IP address that has reached its connection limit.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("too many connections from this address")]
 pub(crate) struct AddressFull;
 
-/// Counts connections from their first byte to their end. An IPv6 network counts as one address.
+/// Limits inbound connections per IP address, counting each from before its handshake until it closes. An IPv6 network counts as one
+/// address.
 pub(crate) struct Behaviour {
     limit: usize,
     open: BTreeMap<ConnectionId, IpAddr>,

@@ -1,4 +1,4 @@
-//! Metrics of a relay. They name no peer, as anyone may connect.
+//! Relay server metrics. They have no per-peer labels, because anyone may connect.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The part of the stream behaviour that lives on one connection.
+//! The stream behaviour's connection handler, which negotiates the streams of one connection.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -30,11 +30,11 @@ pub(crate) struct Handler {
     subprotocols: Subprotocols,
     inbound: mpsc::Sender<Inbound>,
     traffic: TrafficRecorder,
-    /// How long an inbound stream may negotiate and wait for its slot.
+    /// Timeout for an inbound stream to negotiate its protocol and get one of the peer's stream slots.
     inbound_timeout: Duration,
-    /// How long an outbound stream may negotiate.
+    /// Timeout for an outbound stream to negotiate its protocol.
     outbound_timeout: Duration,
-    /// Requests not yet passed to the connection, which takes one at each poll.
+    /// Stream requests that have not been passed to the connection yet. It takes one per poll.
     requests: VecDeque<OpenRequest>,
     waker: Option<Waker>,
 }
@@ -148,7 +148,8 @@ fn open_error(error: &StreamUpgradeError<Infallible>) -> OpenError {
     }
 }
 
-/// Accepts any of our protocols as soon as the peer has a free slot. Streams of subprotocols go to their subprotocols.
+/// The inbound stream upgrade. It accepts any of our protocols once the peer has a free stream slot, and passes subprotocol streams to
+/// their subprotocol.
 pub(crate) struct Accept {
     peer: PeerId,
     subprotocols: Subprotocols,
@@ -183,7 +184,7 @@ impl InboundUpgrade<Stream> for Accept {
     }
 }
 
-/// Offers protocols in order of preference.
+/// The outbound stream upgrade, which offers protocols in order of preference.
 pub(crate) struct Offer(Vec<StreamProtocol>);
 
 impl UpgradeInfo for Offer {

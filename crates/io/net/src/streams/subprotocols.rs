@@ -1,8 +1,8 @@
-//! The streams of subprotocols (docs/protocol/lanes.md). Each begins with the names of its subprotocol and protocol, and the peer
-//! answers with one byte.
+//! Opens and accepts subprotocol streams (docs/protocol/lanes.md). Each stream starts with the names of its subprotocol and protocol, and
+//! the peer responds with one status byte.
 //!
-//! All subprotocols share one libp2p protocol. With one for each subprotocol and protocol, identify would announce them all, and a few
-//! subprotocols would make its message larger than peers read.
+//! All subprotocols share one libp2p protocol. With a separate one for each subprotocol and protocol, identify would announce them all, and
+//! a few subprotocols would push its message over the peers' size limit.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,15 +20,16 @@ use super::{Control, Inbound, OpenError, Slot};
 pub(super) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/lane/1");
 
 const ACCEPTED: u8 = 0;
-/// The subprotocol is not open, or has not this protocol or peer.
+/// The status byte for a subprotocol that is not open, or that does not include this protocol or peer.
 const UNKNOWN: u8 = 1;
 const BUSY: u8 = 2;
 
-/// Inbound streams of one peer in one subprotocol. A ceremony has up to 32 for validators, and a dozen others.
+/// Maximum inbound streams per peer in one subprotocol. A ceremony uses up to 32 for validators, and a dozen others.
 const SLOTS_PER_SUBPROTOCOL: usize = 48;
-/// Those in all subprotocols. Together with the streams of duties they stay below the 256 that a QUIC connection carries.
+/// Maximum inbound streams per peer across all subprotocols. Together with the duty streams, this stays below a QUIC connection's limit of
+/// 256.
 const SLOTS_PER_PEER: usize = 104;
-/// Streams of one subprotocol to one peer that wait for its answer.
+/// Maximum outbound streams per subprotocol and peer that are waiting for the peer's status byte.
 const OPENING: usize = 16;
 
 /// The open subprotocols of a host. Clones share them.
@@ -37,13 +38,13 @@ pub(crate) struct Subprotocols(Arc<Mutex<BTreeMap<String, Entrance>>>);
 
 struct Entrance {
     protocols: Vec<StreamProtocol>,
-    /// Each peer's slots in this subprotocol, and in all subprotocols.
+    /// Each peer's stream limits: one semaphore for this subprotocol, and one shared by all subprotocols.
     slots: BTreeMap<PeerId, (Arc<Semaphore>, Arc<Semaphore>)>,
     inbound: mpsc::Sender<Inbound>,
 }
 
 impl Subprotocols {
-    /// Lets these peers open streams of these protocols in the subprotocol.
+    /// Registers a subprotocol in which `peers` may open streams for `protocols`. Returns the receiver of those streams.
     pub(crate) fn open(
         &self,
         name: &str,
@@ -69,8 +70,8 @@ impl Subprotocols {
         self.0.lock().remove(name);
     }
 
-    /// Gives a stream to its subprotocol, or refuses it. It never waits for a slot, because streams of duties would then wait
-    /// behind it.
+    /// Passes an inbound stream to its subprotocol, or rejects it. Never waits for a free stream slot, because duty streams would then
+    /// queue behind it.
     pub(super) async fn accept(self, peer: PeerId, mut stream: Stream) -> io::Result<()> {
         let subprotocol = read_name(&mut stream).await?;
         let protocol = read_name(&mut stream).await?;
@@ -121,7 +122,7 @@ impl Opener {
         Opener { name: name.to_owned(), opening, deadline }
     }
 
-    /// Opens a stream with the first of the protocols that the peer has in this subprotocol.
+    /// Opens a stream with the first of `protocols` that the peer supports in this subprotocol.
     pub(super) async fn open(
         &self,
         control: &Control,

@@ -1,4 +1,4 @@
-//! Records on which connections messages arrive. That proves a connection alive just as a ping would.
+//! Records on which connections messages arrive. Like a ping, a message proves that its connection is alive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use libp2p::swarm::ConnectionId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// When the latest message arrived on each connection, since the driver last looked.
+/// The arrival time of the latest message on each connection, since the driver last polled.
 #[derive(Clone, Default)]
 pub(crate) struct Traffic(Arc<Mutex<BTreeMap<ConnectionId, Instant>>>);
 
@@ -21,7 +21,7 @@ impl Traffic {
     }
 }
 
-/// Records the messages of one connection.
+/// Records message arrivals for one connection.
 #[derive(Clone)]
 pub(crate) struct TrafficRecorder {
     traffic: Traffic,

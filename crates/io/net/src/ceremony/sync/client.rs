@@ -1,4 +1,4 @@
-//! Sends this node's reports to one peer until the host shuts down.
+//! The client side of the sync protocol: sends this node's reports to one peer until the host shuts down.
 
 use std::time::Duration;
 
@@ -18,17 +18,17 @@ use crate::protocol::peer_info::now_ns;
 use crate::send::{RETRY_DELAY, SendError, stream_error};
 use crate::streams::{Control, OpenError};
 
-/// Pause between two reports when nothing has changed.
+/// Interval between sync reports while nothing changes.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// How long an answer may take.
+/// Timeout for the response to a sync report.
 const TIMEOUT: Duration = Duration::from_secs(7);
-/// Pause before the next report to a peer that is in another ceremony or in none.
+/// Delay before the next report to a peer that is in a different ceremony or in none.
 const REFUSED_DELAY: Duration = Duration::from_secs(1);
 
 /// The part of a report that never changes.
 #[derive(Clone)]
 pub(crate) struct ReportHeader {
-    /// Signs the definition hash.
+    /// This node's signature of the definition hash.
     pub(crate) signature: Vec<u8>,
     pub(crate) version: String,
     pub(crate) nickname: String,
@@ -70,7 +70,7 @@ impl SyncClient {
         }
     }
 
-    /// Sends reports on a connection until one fails. Returns the pause before the next try.
+    /// Sends reports on a connection until one fails. Returns the delay before the next attempt.
     async fn report_on(&mut self, connection: Option<u64>) -> Duration {
         if connection.is_none() {
             return std::future::pending().await;
@@ -91,7 +91,7 @@ impl SyncClient {
         }
     }
 
-    /// Sends reports until the peer answers with an error, and returns that error.
+    /// Sends reports until the peer responds with an error, and returns that error.
     async fn send_reports(&mut self) -> Result<String, SendError> {
         let (_, mut stream) = self.control.open(self.id, vec![PROTOCOL]).await?;
         let session = self.peers.new_session();

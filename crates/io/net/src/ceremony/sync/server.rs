@@ -1,7 +1,7 @@
-//! Answers the reports of peers and keeps track of their steps.
+//! The server side of the sync protocol: responds to peers' reports and tracks their steps.
 //!
-//! Unlike Charon's, it accepts any step, because a restarted node may have lost or resumed its progress. The ceremony
-//! itself checks what a peer has done.
+//! Unlike Charon's server, it accepts any step, because a restarted node may have lost or resumed its progress. The ceremony itself checks
+//! what a peer has done.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,11 +25,11 @@ pub(crate) struct SyncServer {
     pub(crate) rates: RateLimiters,
 }
 
-/// The rate and burst of answered reports per peer. Honest peers send ten a second, and one more for each step.
+/// The rate limit and burst for one peer's sync reports. Honest peers send ten a second, plus one for each step.
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 40;
 
-/// What the last answer told the peer. The peer has read it when it sends the next report or closes the stream.
+/// What our last response signalled to the peer. The peer's next report, or its closing of the stream, confirms receipt.
 #[derive(Clone, Copy)]
 enum LastResponse {
     Nothing,
@@ -38,7 +38,7 @@ enum LastResponse {
 }
 
 impl SyncServer {
-    /// Answers one stream of reports until it ends or the peer opens a new one.
+    /// Responds to the reports on one stream, until it ends or the peer opens a new one.
     pub(crate) async fn serve(&self, from: PeerIndex, stream: &mut Stream) {
         let session = self.peers.new_session();
         if let Err(error) = self.respond_to_all(from, session, stream).await {
@@ -98,7 +98,7 @@ impl SyncServer {
         is_latest
     }
 
-    /// Why a report does not belong to this ceremony, if so. `verified` caches the peer's verified signature.
+    /// Returns the reason if a report does not belong to this ceremony. `verified` caches the peer's verified signature.
     fn rejection(
         &self,
         from: PeerIndex,

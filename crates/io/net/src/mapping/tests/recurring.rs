@@ -65,7 +65,7 @@ fn assert_renewed(protocol: &str, home: &Home) {
 #[test]
 #[ignore = "takes over five seconds"]
 fn each_protocol_renews_its_mapping_and_makes_it_again_after_a_failure() {
-    // The pauses are the real ones, so the routers are tried side by side.
+    // The test uses the real delays, so the routers are tested in parallel.
     std::thread::scope(|scope| {
         for (protocol, home) in routers() {
             scope.spawn(move || assert_renewed(protocol, &home));
