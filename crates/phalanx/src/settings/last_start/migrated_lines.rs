@@ -118,14 +118,12 @@ impl Settings {
         dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has since changed"))
     }
 
-    /// Whether the command line gives this setting another value, or an empty one. 0.7.0 then forgot the value that it had kept.
-    fn overrides(&self, line: &Line, directory: &Path) -> bool {
+    /// Whether the command line clears this setting with an empty value, which 0.7.0 remembered. Any other value must leave the line in
+    /// place: once that flag is removed, the node would run without a client CA, or with another slashing DB.
+    fn is_cleared(&self, name: &str) -> bool {
         // The line of the beacon nodes only limits who gets the headers.
-        let Some(flag) = self.flag(&line.name).filter(|_| line.name != ENDPOINTS) else { return false };
-        let mut given = self.emptied.iter().chain(self.get(&line.name));
-
-        given.any(|setting| setting.name == line.name && setting.origin == Origin::Flag)
-            && !self.is_in_effect(flag, &line.name, &line.value, directory)
+        name != ENDPOINTS
+            && self.emptied.iter().any(|setting| setting.name == name && setting.origin == Origin::Flag)
     }
 
     /// Keeps the lines that this start does not use from coming back.
@@ -135,8 +133,8 @@ impl Settings {
 
         let path = directory.join(names::CONFIGURATION);
         let text = file::read(&path).unwrap_or_default();
-        let overridden = text.lines().filter_map(Line::parse).filter(|line| self.overrides(line, directory));
-        outdated.extend(overridden.map(|line| line.name));
+        let migrated = text.lines().filter_map(Line::parse).map(|line| line.name);
+        outdated.extend(migrated.filter(|name| self.is_cleared(name)));
         if outdated.is_empty() {
             return;
         }

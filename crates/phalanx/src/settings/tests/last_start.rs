@@ -445,8 +445,8 @@ fn after_a_restore_only_a_plain_start_reuses_the_migrated_addresses() {
 }
 
 #[test]
-fn a_migrated_line_ends_when_a_flag_gives_it_another_value() {
-    for (word, is_kept) in [("--graffiti=", false), ("--graffiti=other", false), ("--graffiti=old", true)] {
+fn a_migrated_line_ends_when_a_flag_clears_it_but_outlasts_another_value() {
+    for (word, is_kept) in [("--graffiti=", false), ("--graffiti=other", true), ("--graffiti=old", true)] {
         let node = Node::migrated(&[("graffiti", "old"), ("builder-api", "true")]);
         node.resolve("config check", &[A, word]);
         assert_eq!(node.up(&[A]).text("graffiti"), Some("old"));
