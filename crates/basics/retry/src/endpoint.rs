@@ -14,6 +14,9 @@ const LOOK_AGAIN: Duration = Duration::from_millis(100);
 /// attestations are due.
 const TIMED_HEDGES: u32 = 5;
 
+/// How many hedges are spaced out in case a silent endpoint is only slow. After that, a response is too late to be worth waiting for.
+const SPARSE_HEDGES: u32 = 3;
+
 /// How long an endpoint counts as slow after a slow response. A signer with a single validator gets only one request per epoch.
 const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
 
@@ -156,7 +159,7 @@ impl EndpointState {
             (None, Some(overtaken_at)) => (overtaken_at + timeout, Next::Replace),
             (None, None) => {
                 let mut due = (latest.at.max(queue.last_response_at) + timeout).max(queue.next_hedge_at);
-                if !queue.is_losing_requests(now) {
+                if request.hedges < SPARSE_HEDGES && !queue.is_losing_requests(now) {
                     due = due.max(request.sparse_hedge_time(latest));
                 }
                 (due, Next::Send)

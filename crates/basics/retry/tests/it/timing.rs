@@ -89,7 +89,7 @@ fn a_block_is_hedged_less_often_at_an_endpoint_that_was_slow_lately() {
 #[test]
 fn a_silent_endpoint_is_probed_at_growing_intervals_that_depend_on_its_latency() {
     for (latency, expected) in
-        [(10, &[1_500, 2_500, 5_500][..]), (100, &[1_500, 4_500, 11_500]), (600, &[1_900])]
+        [(10, &[1_500, 2_500, 5_500, 9_500][..]), (100, &[1_500, 4_500, 11_500]), (600, &[1_900])]
     {
         let mut endpoint = with_latency(latency);
         let id = begin(&mut endpoint, 1_000);
@@ -105,13 +105,13 @@ fn after_a_lost_request_the_probes_keep_their_interval_for_a_while() {
     respond(&mut endpoint, lost, Try::Hedge, 610);
 
     let id = begin(&mut endpoint, 1_000);
-    let steady = (1_500..=8_500).step_by(1_000);
-    assert_eq!(hedge_times(&mut endpoint, id, 1_000), Vec::from_iter(steady));
+    let steady = (1_500..=10_500).step_by(1_000);
+    assert_eq!(hedge_times(&mut endpoint, id, 1_000), Vec::from_iter(steady.chain([12_500])));
 }
 
 #[test]
 fn a_lost_request_is_forgotten_after_two_epochs() {
-    for (start, expected) in [(780_000, 8), (801_000, 3)] {
+    for (start, expected) in [(780_000, 11), (801_000, 4)] {
         let mut endpoint = with_latency(10);
         let lost = begin(&mut endpoint, 100);
         assert_eq!(endpoint.next_hedge(lost, ms(600)), Next::Send);
