@@ -1,14 +1,15 @@
-//! Tells the program the commit that it is built from. This never fails a build.
+//! Embeds the git commit in the program. This script never fails a build.
 //!
-//! Edits that are not committed leave no mark: peers take seven hex digits and nothing else.
+//! Uncommitted changes are not marked, because peers accept seven hex digits and nothing else.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Names the commit where the repository cannot, as in a source archive or a container.
+/// The environment variable that supplies the commit when there is no repository, as in a source archive or a container.
 const VARIABLE: &str = "PHALANX_GIT_COMMIT";
 
-/// The repository, seen from this package. Git must not search for one: around a source archive it would find somebody else's.
+/// The repository's path, relative to this package. Git must not search for one, because above a source archive it could find an unrelated
+/// repository.
 const REPOSITORY: &str = "../../.git";
 
 fn main() {
@@ -21,7 +22,7 @@ fn main() {
     }
 }
 
-/// The commit's first seven characters or `unknown`, and the paths that change with it, seen from the package.
+/// Returns the commit's first seven characters, or `unknown`. Also returns the paths that change with the commit, relative to the package.
 pub(crate) fn commit(named: Option<String>, package: &Path) -> (String, Vec<PathBuf>) {
     let (commit, watched) = match named.filter(|named| !named.trim().is_empty()) {
         Some(named) => (Some(named), Vec::new()),
@@ -32,7 +33,7 @@ pub(crate) fn commit(named: Option<String>, package: &Path) -> (String, Vec<Path
     (commit.map_or_else(|| "unknown".to_owned(), short), watched)
 }
 
-/// Only paths that exist: for a missing one, cargo would build again every time.
+/// Returns the git files that change with `HEAD`. Missing paths are left out, because they would make cargo rebuild every time.
 fn files_of_head(package: &Path) -> Vec<PathBuf> {
     let place = |name: &str| git(package, &["rev-parse", "--git-path", name]).map(PathBuf::from);
     let exists = |path: &Path| package.join(path).exists();

@@ -521,8 +521,8 @@ pub(crate) struct Testnet {
 }
 
 impl Testnet {
-    /// Refuses a custom network without a genesis time. New validators get builder registrations with a timestamp,
-    /// and MEV relays refuse one from before genesis.
+    /// Rejects a custom network without a genesis time. New validators get builder registrations with a timestamp, and MEV relays reject
+    /// one from before genesis.
     pub(crate) fn require_genesis(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.testnet_fork_version.is_none() || self.testnet_genesis_timestamp.is_some(),

@@ -1,4 +1,4 @@
-//! The commands, one a file.
+//! The implementations of the commands, one per file.
 
 pub(crate) mod backup;
 pub(crate) mod ceremony;

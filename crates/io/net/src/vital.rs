@@ -1,22 +1,22 @@
-//! Marks the time in which a node, a ceremony or a relay runs. The program's panic hook then ends the process.
+//! Tracks whether a node, a ceremony or a relay is running. While one is, the program's panic hook terminates the process.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// How many [`Vital`] there are.
+/// The number of live [`Vital`] guards.
 static VITAL: AtomicUsize = AtomicUsize::new(0);
 
-/// While this lives, a panic ends the process. Afterwards it does not, because tasks may panic when their runtime is taken down
-/// around them, and that must not spoil a clean end or a restart.
+/// A guard that makes panics terminate the process. Once it is dropped they no longer do, because tasks may panic while their runtime shuts
+/// down, and that must not spoil a clean exit or restart.
 pub struct Vital(());
 
 impl Vital {
-    /// Makes panics end the process until the result is dropped.
+    /// Makes panics terminate the process until the returned guard is dropped.
     pub fn begin() -> Vital {
         VITAL.fetch_add(1, Ordering::SeqCst);
         Vital(())
     }
 
-    /// Whether a panic has to end the process now.
+    /// Returns true if any guard is alive, in which case a panic must terminate the process.
     pub fn exists() -> bool {
         VITAL.load(Ordering::SeqCst) > 0
     }

@@ -1,5 +1,5 @@
 //! A sandbox for the node's network code, which keeps an intruder away from the key shares. A confined process can use the network, but
-//! must ask a *broker* in another process to open files.
+//! needs a *broker* in another process to open files.
 //!
 //! ```text
 //!   open, rename, unlink, mkdir ──► seccomp ──► SIGSYS ──► handler ──socket──► broker, which checks the access right
@@ -12,7 +12,7 @@
 //!
 //! **Never here:** this crate does not list the files that a node may use. That list is in `store::names` and `node::keeper`.
 //!
-//! **Read next:** `linux/filter.rs` for the calls that pass, then `linux/broker.rs`.
+//! **Read next:** `linux/filter.rs` for the allowed calls, then `linux/broker.rs`.
 
 #![deny(unsafe_code)]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "an I/O crate uses threads")]

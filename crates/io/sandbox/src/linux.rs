@@ -1,4 +1,4 @@
-//! Confinement on Linux.
+//! Confines a process on Linux, using Landlock and seccomp.
 
 #![allow(unsafe_code, reason = "signals, sessions and inherited descriptors are set through the C library")]
 
@@ -66,7 +66,7 @@ fn explain_if_unavailable(error: io::Error, why: &str) -> io::Result<Option<Stri
 /// Creates the socket pair that connects a broker with its confined process.
 ///
 /// # Errors
-/// The system lacks a resource.
+/// Fails if the system is out of resources.
 pub fn broker_pair() -> io::Result<(OwnedFd, OwnedFd)> {
     Ok(rustix::net::socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?)
 }
@@ -113,11 +113,11 @@ pub fn detach(name: &CStr) -> io::Result<()> {
     Ok(())
 }
 
-/// Confines this process irreversibly. The process can still read the files beneath `readable`, and asks the broker for all other files.
+/// Confines this process irreversibly. The process can still read the files beneath `readable`, and goes through the broker for all others.
 ///
 /// # Errors
-/// Fails if the system has an [`blocker`] to confinement. Also fails if the process has a second thread, because Landlock restricts only
-/// the calling thread.
+/// Fails if the system does not support confinement (see [`blocker`]). Also fails if the process has a second thread, because Landlock
+/// restricts only the calling thread.
 pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
         return Err(io::Error::other("the process has more than one thread"));
@@ -135,12 +135,12 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
 }
 
 /// Forks this process, which must have only one thread. The child is confined, and returns from this function. The parent acts as the
-/// child's broker, and then exits with the child's status. `access_to` tells the broker what the child may do with a path.
+/// child's broker, and then exits with the child's status. `access_to` returns what the child may do with a path.
 ///
 /// If the system does not support confinement, this function returns without forking.
 ///
 /// # Errors
-/// The system lacks a resource, or the child is killed or cannot be confined.
+/// Fails if the system is out of resources, or if the child is killed or cannot be confined.
 pub fn confine_if_supported(access_to: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
     if blocker()?.is_some() {
         return Ok(());

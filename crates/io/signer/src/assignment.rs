@@ -1,30 +1,31 @@
-//! Which of a node's signers have which key shares, by name. Monitoring reads this, and so holds nothing that signs.
+//! Tracks which of a node's signers hold which key shares. It stores only the signers' names, so monitoring can read it without being able
+//! to sign.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use parking_lot::RwLock;
 
-/// What signs for a validator of which no signer has a share.
+/// The signer name shown for a validator whose key share none of the node's signers holds.
 pub const VALIDATOR_CLIENT: &str = "the validator client";
 
-/// The validators of each signer. A signer is known by its position in the order of preference.
+/// Maps each validator to the signers that hold its key share. A signer is identified by its position in the order of preference.
 #[derive(Debug)]
 pub struct Assignment {
     names: Vec<String>,
-    /// Which signers have a validator's key share.
+    /// The positions of the signers that hold each validator's key share.
     pub(crate) holders: RwLock<BTreeMap<GroupKey, Vec<usize>>>,
-    /// Which signer last had a validator's key share, also if it has lost it.
+    /// The signer that most recently held each validator's key share, even if it has since lost the share.
     last: RwLock<BTreeMap<GroupKey, usize>>,
 }
 
 impl Assignment {
-    /// Signers of these names, without validators.
+    /// Creates an assignment for the signers with these names, with no validators yet.
     pub fn new(names: Vec<String>) -> Assignment {
         Assignment { names, holders: RwLock::default(), last: RwLock::default() }
     }
 
-    /// Asks for the validators of the signer at each position.
+    /// Rebuilds the assignment. `validators_of` returns the validators of the signer at a given position.
     pub fn update(&self, validators_of: impl Fn(usize) -> BTreeSet<GroupKey>) {
         // Held throughout, so that an older assignment of another thread cannot replace this one.
         let mut last = self.last.write();
@@ -40,7 +41,7 @@ impl Assignment {
         *self.holders.write() = holders.into_iter().collect();
     }
 
-    /// The number of validators of which a signer has the key share.
+    /// Returns the number of validators whose key share is held by at least one signer.
     pub fn validator_count(&self) -> usize {
         self.holders.read().len()
     }
@@ -50,12 +51,12 @@ impl Assignment {
         self.holders.read().contains_key(key)
     }
 
-    /// Whether a signer has this name.
+    /// Returns true if one of the signers has this name.
     pub fn includes(&self, name: &str) -> bool {
         self.names.iter().any(|known| known == name)
     }
 
-    /// Whether only the signers with these names have some validator's key share.
+    /// Returns true if some validator's key share is held only by signers in `names`.
     pub fn depends_on(&self, names: &BTreeSet<String>) -> bool {
         self.holders
             .read()
@@ -63,7 +64,8 @@ impl Assignment {
             .any(|holders| holders.iter().all(|position| names.contains(&self.names[*position])))
     }
 
-    /// What should sign for a validator, for operators. If no signer ever had its key share, any of them may be meant to.
+    /// Returns the name of the signer that should sign for a validator, for messages to the operator. If no signer has ever held its key
+    /// share, lists all signers and the validator client.
     pub fn name_for(&self, key: &GroupKey) -> String {
         if let Some(position) = self.last.read().get(key) {
             return self.names[*position].clone();

@@ -1,4 +1,4 @@
-//! The cluster's public keys, which verify and combine signatures for the engine and for commands.
+//! A table of the cluster's public keys, which the engine and the commands use to verify and combine signatures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -13,42 +13,42 @@ use duty::{Combination, Combine, Verify};
 use eth::{Root, SignatureBytes};
 use parking_lot::Mutex;
 
-/// The most signatures of the node's own keystores that wait to be submitted. A signature that is forgotten is just verified like
-/// any other.
+/// The maximum number of signatures from the node's own keystores that are remembered as trusted until they are submitted. An evicted
+/// signature is simply verified like any other.
 const MOST_OWN: usize = 16_384;
 
-/// The most signatures that are kept decoded, with their roots' points in 3 MiB. One that peers have made needless is never taken out. A
-/// signature that is forgotten is just decoded again.
+/// The capacity of the cache of decoded signatures, which takes 3 MiB including the hashed messages. A signature that peers have made
+/// unnecessary is never consumed, and stays cached. An evicted signature is simply decoded again.
 const MOST_DECODED: usize = 4_096;
 
-/// The public keys of the cluster, parsed once.
+/// The cluster's public keys, parsed once and then used to verify and combine partial signatures.
 #[derive(Debug)]
 pub struct KeyTable {
     threshold: u8,
     validators: BTreeMap<GroupKey, StoredKeys>,
-    /// This node's partial signatures that were made or verified here. They are combined next, and decoding is much of that work. An entry
-    /// says what its bytes stand for and vouches for nothing.
+    /// A cache of this node's partial signatures that were created or verified here. They are combined next, and decoding is much of that
+    /// work. An entry is only the decoded form of its bytes, and does not imply validity.
     decoded: Mutex<BTreeMap<SignatureBytes, Decoded>>,
-    /// What this process has just signed, with key shares that were compared with the lock.
+    /// Signatures that this process has just created, with key shares that were checked against the lock. They need no verification.
     own: Mutex<BTreeSet<TrustedSignature>>,
 }
 
-/// A validator, its share, a signing root, and the share's signature of it.
+/// A signature that needs no verification: the validator, the share index, the signing root, and the share's signature over that root.
 pub type TrustedSignature = (GroupKey, ShareIndex, Root, SignatureBytes);
 
-/// The keys of one validator. They may be decoded later.
+/// One validator's public keys, which may be decoded lazily.
 #[derive(Debug)]
 struct StoredKeys {
-    /// The encoded shares of a lock that an earlier start verified. They are decoded at the validator's first duty.
+    /// The encoded public key shares, from a lock that was verified at an earlier startup. They are decoded at the validator's first duty.
     shares: Vec<ShareKey>,
     decoded: OnceLock<Option<ValidatorKeys>>,
 }
 
-/// What is known of a signature's bytes.
+/// A decoded signature, cached together with its hashed message.
 #[derive(Debug)]
 struct Decoded {
     signature: Signature,
-    /// The root that was signed and its point. Hashing takes as long as signing.
+    /// The signing root and its hash-to-curve point, cached because hashing takes as long as signing.
     message: Arc<(Root, HashedMessage)>,
 }
 
@@ -67,14 +67,14 @@ impl KeyTable {
         self.validators.len()
     }
 
-    /// A table of decoded keys.
+    /// Creates a table from keys that are already decoded.
     pub fn new(threshold: u8, validators: BTreeMap<GroupKey, ValidatorKeys>) -> KeyTable {
         let known = |keys| StoredKeys { shares: Vec::new(), decoded: OnceLock::from(Some(keys)) };
         let validators = validators.into_iter().map(|(group, keys)| (group, known(keys))).collect();
         KeyTable { threshold, validators, decoded: Mutex::default(), own: Mutex::default() }
     }
 
-    /// A table for a lock that an earlier start verified, byte for byte.
+    /// Creates a table that decodes its keys lazily. The lock must be byte-identical to one that was verified at an earlier startup.
     pub fn of_verified(lock: &Lock) -> KeyTable {
         let validators = lock.validators.iter().map(|validator| {
             let known = StoredKeys { shares: validator.shares.clone(), decoded: OnceLock::new() };
@@ -108,7 +108,7 @@ impl KeyTable {
         decoded.get_or_init(decode).as_ref()
     }
 
-    /// Takes signatures that this process has made, so that they count as valid once. Verifying one costs more than making it,
+    /// Marks signatures that this process has created as trusted, so that each skips verification once. Verifying costs more than signing,
     /// and the combined signature is verified in any case.
     pub fn trust(&self, signatures: impl IntoIterator<Item = TrustedSignature>) {
         let mut own = self.own.lock();
@@ -120,8 +120,8 @@ impl KeyTable {
         }
     }
 
-    /// [`trust`](KeyTable::trust)s a signature that this node's share of that number has just made. The table then neither decodes it nor
-    /// hashes its message again.
+    /// [`trust`](KeyTable::trust)s a signature that this node has just created with `share`. Also caches it, so that the table need not
+    /// decode it or hash its message again.
     pub fn take_own(
         &self,
         OwnSignature { key, bytes, signature, message }: OwnSignature,
@@ -132,7 +132,7 @@ impl KeyTable {
         bytes
     }
 
-    /// Keeps decoded signatures until they are combined.
+    /// Caches decoded signatures until they are combined.
     fn cache_decoded(&self, signatures: impl IntoIterator<Item = (SignatureBytes, Decoded)>) {
         let mut decoded = self.decoded.lock();
         for (bytes, signature) in signatures {
@@ -176,7 +176,7 @@ impl KeyTable {
         items.iter().zip(&claims).map(is_good).collect()
     }
 
-    /// What has to be verified for an item. `None` if its key is unknown.
+    /// Returns the claim to verify for an item, or `None` if its key is unknown.
     fn claim<'a>(&'a self, item: &'a Verify) -> Option<Claim<'a>> {
         let keys = self.keys(&item.key)?;
         let key = match item.share {
@@ -186,7 +186,7 @@ impl KeyTable {
         Some(Claim { key, root: item.signing_root.0, signature: item.signature.as_bytes() })
     }
 
-    /// Combines partial signatures and verifies the results. Names the shares whose signatures are wrong.
+    /// Combines partial signatures and verifies the results. Each result lists the shares whose signatures are invalid.
     pub fn combine(&self, items: &[Combine]) -> Vec<Combination> {
         let parsed: Vec<Parsed<'_>> = items.iter().map(|item| self.parse_partials(item)).collect();
         let known: Vec<Item<'_>> = items
@@ -246,12 +246,12 @@ struct Parsed<'a> {
     keys: Option<&'a ValidatorKeys>,
     partials: Vec<PartialSignature>,
     malformed: Vec<ShareIndex>,
-    /// The item's root and its point, if that is at hand.
+    /// The item's signing root and its hash-to-curve point, if cached.
     message: Option<Arc<(Root, HashedMessage)>>,
 }
 
-/// Fresh randomness for one batch. If a sender could predict the coefficients, it could make wrong signatures cancel
-/// out.
+/// Returns a fresh random seed for one batch verification. If a sender could predict the coefficients, it could make invalid signatures
+/// cancel out.
 pub fn batch_seed() -> [u8; 32] {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("the operating system has randomness");

@@ -1,4 +1,4 @@
-//! Remote signers, the choice among a node's signers, and the cluster's public keys.
+//! Remote signers, failover between a node's signers, and the cluster's public keys.
 //!
 //! ```text
 //!   custody::SigningOrder ──► Signers ──┬──► custody              key shares in this process
@@ -7,10 +7,10 @@
 //!                           Assignment                            who has which share, for monitoring
 //! ```
 //!
-//! [`Signers`] asks the signers of a validator in turn. Commands sign exits, deposits and registrations with a [`ShareSigner`].
-//! [`KeyTable`] has the cluster's public keys, and verifies and combines partial signatures with them.
+//! [`Signers`] tries a validator's signers in turn. Commands sign exits, deposits and registrations with a [`ShareSigner`]. [`KeyTable`]
+//! holds the cluster's public keys, and uses them to verify and combine partial signatures.
 //!
-//! Never here: a secret key or the decision what may be signed (`custody`), the arithmetic of signatures (`bls`), sockets but those to a
+//! Never here: secret keys or the decision on what may be signed (`custody`), signature arithmetic (`bls`), or any socket except to a
 //! remote signer.
 //!
 //! Read next: [`Signers`], then [`RemoteSigner`].

@@ -1,4 +1,4 @@
-//! Key shares in a remote signer, over the public remote signing API of Ethereum, which Web3Signer speaks.
+//! A client for remote signers that hold key shares. It uses Ethereum's remote signing API, which Web3Signer implements.
 
 mod connection;
 mod gloas;
@@ -25,74 +25,76 @@ use self::connection::{Connection, HttpResponse, Reuse, shown};
 pub use self::gloas::GloasSupport;
 use self::request::Request;
 
-/// Messages of one order that are signed at the same time.
+/// The maximum number of messages from one signing order that are signed concurrently.
 pub(crate) const AT_ONCE: usize = 32;
-/// Requests that are open at the same time, for all orders together: a long order does not hold up another.
+/// The maximum number of requests in flight across all signing orders. It exceeds the limit per order, so a long order does not block
+/// others.
 const CONNECTIONS: usize = 64;
-/// Longest wait for the list of keys, and for other answers that no duty waits for.
+/// The timeout for listing the signer's keys, and for other requests that no duty is waiting on.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest list of keys, for about 80,000 of them.
+/// The maximum size of the key list in bytes, enough for about 80,000 keys.
 const KEYS_MAX: usize = 8 << 20;
-/// Longest answer to a signing request.
+/// The maximum size of the response to a signing request, in bytes.
 const SIGNATURE_MAX: usize = 4 << 10;
 
-/// Where a remote signer is, and how to trust it. `Debug` shows no credentials.
+/// A remote signer's URL and TLS settings. The `Debug` output omits credentials.
 #[derive(Clone)]
 pub struct RemoteSignerConfig {
-    /// Its address, `http://` or `https://`; may carry `user:password`.
+    /// The signer's `http://` or `https://` URL, which may include `user:password`.
     pub url: Url,
-    /// PEM file with the certificate of the signer, or of the authority that signed it. `None`: the system's authorities.
+    /// The PEM file with the signer's certificate, or that of its CA. If `None`, the system's CAs are trusted.
     pub certificate_authority: Option<PathBuf>,
-    /// PEM files with the certificate that this node shows, and its key.
+    /// The PEM files with this node's TLS client certificate and its private key.
     pub client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
-/// A remote signer that has this node's key shares, or some of them.
+/// A client for a remote signer that holds some or all of this node's key shares.
 pub struct RemoteSigner {
     connection: Connection,
     shares: BTreeMap<GroupKey, ShareKey>,
-    /// A command that signs deposits or registrations knows no chain.
+    /// The chain spec. It stays unset in commands that sign deposits or registrations, which do not know the chain.
     spec: OnceLock<Spec>,
     listed: RwLock<Listed>,
     gloas: Mutex<gloas::Experience>,
-    /// A node verifies signatures in batches, when they are submitted. A command has each verified here.
+    /// Whether each signature is verified here, as commands need. A running node verifies signatures in batches when they are submitted.
     verifies: bool,
 }
 
-/// The validators of the lock, by what the signer listed last.
+/// The lock's validators that appeared in the signer's most recent key lists.
 #[derive(Debug, Default)]
 struct Listed {
     shares: BTreeSet<GroupKey>,
-    /// Those of the list before. A signer that reloads its keys lists none for a moment, so only two lists in a row take a share away.
+    /// The validators whose shares were in the previous list. A signer that is reloading its keys briefly lists none, so a share only
+    /// counts as lost when it is missing from two lists in a row.
     previous_shares: BTreeSet<GroupKey>,
     whole_keys: BTreeSet<GroupKey>,
 }
 
-/// What a remote signer has of the lock's validators.
+/// The lock's validators, split by whether a remote signer holds their key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteKeys {
-    /// Those whose key share it has.
+    /// The validators whose key share the signer holds.
     pub found: BTreeSet<GroupKey>,
-    /// Those whose key share it does not have.
+    /// The validators whose key share the signer does not hold.
     pub missing: BTreeSet<GroupKey>,
 }
 
 impl RemoteSignerConfig {
-    /// Checks the address and the certificate files, without a request.
+    /// Validates the URL and the certificate files, without sending a request.
     ///
     /// # Errors
-    /// Those of [`RemoteSigner::new`].
+    /// Fails in the same cases as [`RemoteSigner::new`].
     pub fn check(&self) -> Result<(), Error> {
         Connection::new(self).map(drop)
     }
 }
 
 impl RemoteSigner {
-    /// A client of the signer, which is not asked before [`refresh`](RemoteSigner::refresh). `validators` pairs each
-    /// validator of the lock with the public key of this node's share.
+    /// Creates a client, which sends no request until [`refresh`](RemoteSigner::refresh) is called. `validators` pairs each validator in
+    /// the lock with the public key of this node's share.
     ///
     /// # Errors
-    /// The address or a certificate file cannot be used.
+    /// Fails if the URL or a certificate file is unusable.
     pub fn new(
         config: RemoteSignerConfig,
         validators: &[(GroupKey, ShareKey)],
@@ -102,7 +104,7 @@ impl RemoteSigner {
         Ok(RemoteSigner { spec: spec.into(), verifies: false, ..signer })
     }
 
-    /// A client that verifies each signature, and does not know the chain yet.
+    /// Creates a client for use by a command. It verifies each signature, and does not have the chain spec yet.
     pub(crate) fn for_command(
         config: &RemoteSignerConfig,
         validators: &[(GroupKey, ShareKey)],
@@ -117,23 +119,23 @@ impl RemoteSigner {
         })
     }
 
-    /// Tells such a client the chain.
+    /// Sets the chain spec of a client that was created without one.
     pub(crate) fn learn(&self, spec: &Spec) {
         self.spec.get_or_init(|| spec.clone());
     }
 
-    /// Asks the signer which keys it has. To be called regularly: a restarted signer may have others, and certificates are
-    /// renewed. While it does not answer, what it listed last holds.
+    /// Fetches the signer's key list. Call this regularly, because a restarted signer may have different keys, and certificates get
+    /// renewed. While the signer is unresponsive, its last list stays in effect.
     ///
     /// # Errors
-    /// The signer does not list its keys; or it has a validator's whole key ([`SignerError::WholeKey`]): the shares of such
-    /// validators are not used, the others are.
+    /// Fails if the keys cannot be listed, or if the signer holds a validator's whole key ([`SignerError::WholeKey`]). In that case the
+    /// shares of those validators are not used, but the others still are.
     pub async fn refresh(&self) -> Result<RemoteKeys, SignerError> {
         self.connection.renew_certificates();
         self.take_listed(&self.list().await?)
     }
 
-    /// All keys that the signer has.
+    /// Fetches the public keys of all keys that the signer holds.
     pub(crate) async fn list(&self) -> Result<BTreeSet<PublicKeyBytes>, SignerError> {
         let signer = || self.connection.signer.clone();
         let response =
@@ -149,7 +151,7 @@ impl RemoteSigner {
         Ok(keys.iter().filter_map(|key| key.parse().ok()).collect())
     }
 
-    /// Notes which key shares are among the signer's keys.
+    /// Records which of this node's key shares are among `keys`, the signer's key list.
     pub(crate) fn take_listed(&self, keys: &BTreeSet<PublicKeyBytes>) -> Result<RemoteKeys, SignerError> {
         let shares = self.shares.iter().filter(|(_, share)| keys.contains(&share.0)).map(|(key, _)| *key);
         let whole_keys = self.shares.iter().filter(|(key, share)| key.0 != share.0 && keys.contains(&key.0));
@@ -263,7 +265,7 @@ fn is_by(share: &ShareKey, message: &OrderedMessage, signature: &SignatureBytes)
         .is_some_and(|(key, signature)| signature.verify(message.signing_root().as_bytes(), &key))
 }
 
-/// Signers answer with JSON (`{"signature":"0x…"}`) or with the signature alone.
+/// Parses the signature in a response, which is either JSON (`{"signature":"0x…"}`) or the bare signature.
 fn signature_in(response: &HttpResponse) -> Result<SignatureBytes, String> {
     #[derive(serde::Deserialize)]
     struct Signed {

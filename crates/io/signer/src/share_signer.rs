@@ -1,4 +1,4 @@
-//! Signs for commands, with whatever signs for the node: exits, deposits and registrations, and nothing that can be slashed.
+//! Lets commands sign with the node's keystores or remote signers. It signs exits, deposits and registrations, but nothing slashable.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,32 +13,32 @@ use futures::future::join_all;
 
 use crate::{RemoteSigner, RemoteSignerConfig, Signers};
 
-/// The time for an order, and for each of its messages on top.
+/// The timeout for a signing order: a base time, and an extra time per message.
 const TIME_LIMIT: (Duration, Duration) = (Duration::from_secs(30), Duration::from_millis(50));
 
-/// The most causes that an error lists. With a wrong passphrase there is one for each keystore.
+/// The maximum number of causes that an error lists. A wrong passphrase produces one for each keystore.
 const MOST_CAUSES: usize = 3;
 
-/// Where a node's key shares are.
+/// Where to look for a node's key shares: its keystores and its remote signers.
 #[derive(Clone, Debug, Default)]
 pub struct ShareSources {
-    /// The directory of its keystores.
+    /// The node's keystore directory.
     pub keystores: Option<PathBuf>,
-    /// Opens the keystores that have no password of their own.
+    /// The passphrase for keystores that have no password of their own.
     pub passphrase: Option<Passphrase>,
-    /// The file of its key cache.
+    /// The path of the node's key cache.
     pub key_cache: Option<PathBuf>,
-    /// Its remote signers, in order of preference.
+    /// The node's remote signers, in order of preference.
     pub remote_signers: Vec<RemoteSignerConfig>,
-    /// The number of its shares, if that is known. It decides only if shares of several nodes are found.
+    /// The node's share index, if known. It is only used to choose when shares of several nodes are found.
     pub share: Option<ShareIndex>,
 }
 
 impl ShareSources {
-    /// The keystores, for a change of the cluster, which needs more than signatures.
+    /// Returns the keystore directory for a cluster change, which needs the secret shares and not just signatures.
     ///
     /// # Errors
-    /// Only a remote signer has the shares.
+    /// Fails if the shares are only in a remote signer.
     pub fn for_change(&self) -> Result<ShareDirectory<'_>, Error> {
         let is_local =
             |directory: &ShareDirectory<'_>| self.remote_signers.is_empty() || has_keystores(directory.path);
@@ -53,7 +53,7 @@ impl ShareSources {
         })
     }
 
-    /// Where shares are looked for, for operators.
+    /// Lists the locations that are searched for shares, for messages to the operator.
     fn names(&self, remote: &[RemoteSigner]) -> String {
         let directory = self.keystores.iter().map(|directory| directory.display().to_string());
         let names: Vec<String> = directory.chain(remote.iter().map(Signer::name)).collect();
@@ -61,7 +61,7 @@ impl ShareSources {
     }
 }
 
-/// The key shares of one node, in its keystores or its remote signers. Each signature is by the share that the lock names.
+/// Signs with one node's key shares, which are in its keystores or remote signers. Each signature is made by the share listed in the lock.
 #[derive(Debug)]
 pub struct ShareSigner {
     index: ShareIndex,
@@ -75,7 +75,8 @@ impl ShareSigner {
     /// Finds this node's shares of the wanted validators.
     ///
     /// # Errors
-    /// As [`open_each`](ShareSigner::open_each), or there are shares of several nodes and none is known to be this one.
+    /// Fails in the same cases as [`open_each`](ShareSigner::open_each), and if shares of several nodes are found and none is known to be
+    /// this node's.
     pub async fn open(
         sources: &ShareSources,
         lock: &Lock,
@@ -88,10 +89,10 @@ impl ShareSigner {
         each.pop().ok_or(Error::SeveralNodes { places })
     }
 
-    /// A signer for each node of which the shares of all wanted validators are there.
+    /// Returns one signer for each node whose shares of all `wanted` validators are available.
     ///
     /// # Errors
-    /// There is no such node, a validator's whole key is there, or a remote signer's settings cannot be used.
+    /// Fails if there is no such node, if a validator's whole key is found, or if a remote signer's settings are unusable.
     pub async fn open_each(
         sources: &ShareSources,
         lock: &Lock,
@@ -100,20 +101,20 @@ impl ShareSigner {
         Ok(find(sources, lock, wanted).await?.0)
     }
 
-    /// The number of the shares.
+    /// Returns the index of the key shares that this signer uses.
     pub fn index(&self) -> ShareIndex {
         self.index
     }
 
-    /// What could not be used, and was not needed.
+    /// Returns warnings about keystores or remote signers that were unusable but not needed.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 
-    /// Signs exits. Returns the signatures in their order.
+    /// Signs exits, and returns the signatures in the same order.
     ///
     /// # Errors
-    /// No signer signs one of them.
+    /// Fails if any exit cannot be signed.
     pub async fn exits(
         &self,
         exits: &Consent<(GroupKey, VoluntaryExit)>,
@@ -128,15 +129,15 @@ impl ShareSigner {
     /// Signs deposits on the lock's network.
     ///
     /// # Errors
-    /// No signer signs one of them.
+    /// Fails if any deposit cannot be signed.
     pub async fn deposits(&self, messages: &Consent<DepositMessage>) -> Result<Vec<SignatureBytes>, Error> {
         self.sign(SigningOrder::deposits(messages, self.genesis_fork_version, until(messages))).await
     }
 
-    /// Signs registrations with builders on the lock's network.
+    /// Signs builder registrations on the lock's network.
     ///
     /// # Errors
-    /// No signer signs one of them.
+    /// Fails if any registration cannot be signed.
     pub async fn registrations(
         &self,
         messages: &Consent<ValidatorRegistration>,
@@ -153,7 +154,7 @@ fn until<M: Clone>(consent: &Consent<M>) -> Instant {
     Instant::now() + TIME_LIMIT.0 + TIME_LIMIT.1 * u32::try_from(consent.messages().len()).unwrap_or(u32::MAX)
 }
 
-/// The signers of all nodes whose shares suffice, and where they were looked for.
+/// Returns a signer for each node that has shares of all `wanted` validators, and a description of the locations searched.
 async fn find(
     sources: &ShareSources,
     lock: &Lock,

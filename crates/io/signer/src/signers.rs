@@ -1,4 +1,4 @@
-//! Everything that signs for this node's validators. Of several with the same key share, the next takes over when one fails.
+//! Combines all of a node's signers into one. If several hold the same key share, the next takes over when one fails.
 
 mod retries;
 
@@ -20,8 +20,8 @@ use self::retries::{Delays, WatchedSigner, is_final};
 use crate::Assignment;
 use crate::remote::AT_ONCE;
 
-/// The longest time that a finished signature waits for others of its order. Each batch costs a message to every peer, and a request to
-/// every beacon node.
+/// The maximum time for which a finished signature waits to be batched with others from its signing order. Each batch costs a message to
+/// every peer, and a request to every beacon node.
 const BATCH_TIME: Duration = Duration::from_millis(100);
 
 /// The result for each message of an order.
@@ -31,12 +31,12 @@ type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 pub struct Signers {
     signers: Vec<WatchedSigner>,
     assignment: Arc<Assignment>,
-    /// The validators on the chain.
+    /// The public key of each on-chain validator, by validator index.
     validators: RwLock<BTreeMap<ValidatorIndex, GroupKey>>,
 }
 
 impl Signers {
-    /// Takes the signers in order of preference, and assigns the validators to them.
+    /// Creates the set from `signers`, given in order of preference, and assigns the validators to them.
     pub fn new(signers: Vec<Arc<dyn Signer>>) -> Signers {
         let assignment = Arc::new(Assignment::new(signers.iter().map(|signer| signer.name()).collect()));
         let signers = signers.into_iter().map(WatchedSigner::new).collect();
@@ -45,30 +45,29 @@ impl Signers {
         signers
     }
 
-    /// Assigns each validator to the signers that have its key share. To be called when a signer has other shares than
-    /// before.
+    /// Assigns each validator to the signers that hold its key share. Call this whenever a signer's shares change.
     pub fn assign(&self) {
         self.assignment.update(|position| self.signers[position].signer.validators());
     }
 
-    /// Sets the validators on the chain.
+    /// Sets the mapping from on-chain validator indices to public keys.
     pub fn set_validators(&self, validators: BTreeMap<ValidatorIndex, GroupKey>) {
         *self.validators.write() = validators;
     }
 
-    /// Whether one of them signs for the validator.
+    /// Returns true if any of the signers holds this validator's key share.
     pub fn sign_for(&self, validator: ValidatorIndex) -> bool {
         let validators = self.validators.read();
         let assigned = self.assignment.holders.read();
         validators.get(&validator).is_some_and(|key| assigned.contains_key(key))
     }
 
-    /// Which signer has which key shares, now and later.
+    /// Returns a shared, live view of which signer holds which key shares.
     pub fn assignment(&self) -> Arc<Assignment> {
         Arc::clone(&self.assignment)
     }
 
-    /// The result for each message, as it comes.
+    /// Signs the order, and yields each message's result as soon as it is ready.
     fn sign_each(&self, order: SigningOrder) -> impl Stream<Item = NumberedSignature> + Send + '_ {
         let assigned = self.assignment.holders.read();
         let mut parts = Vec::new();
@@ -109,8 +108,8 @@ impl Signers {
         stream::iter(finished).chain(running).boxed()
     }
 
-    /// Signs an order of one message. Whenever a signer fails or is late, the next one is asked as well. The first signature or refusal
-    /// counts.
+    /// Signs an order with a single message. Whenever a signer fails or is slow, the request also goes to the next one. The first signature
+    /// or rejection wins.
     async fn sign_message(
         &self,
         mut holders: Vec<usize>,
@@ -135,7 +134,7 @@ impl Signers {
                         return result;
                     }
                 }
-                // An unanswered request keeps its place, because it may still be in the signer's queue.
+                // A pending request keeps its semaphore permit, because it may still be in the signer's queue.
                 () = delays.overdue.notified() => {}
                 () = delays.failed.notified() => drop(place.take()),
             }
@@ -185,7 +184,7 @@ mod tests {
     use super::retries::REST;
     use super::*;
 
-    /// Lists what it is told to.
+    /// A mock signer that lists whichever validators the test sets.
     #[derive(Debug, Default)]
     struct Listing(Mutex<BTreeSet<GroupKey>>);
 
@@ -262,7 +261,7 @@ mod tests {
             assert_eq!(signers.sign(order).await[0].is_ok(), is_signed, "{status}");
         }
 
-        // No duty depends on a registration, so the operator hears of a wrong token at once.
+        // No duty depends on a registration, so a wrong token is reported to the operator without retries.
         for (status, is_signed) in [(401, false), (429, true), (503, true), (400, false)] {
             let signers = Signers::new(vec![Arc::new(FailsOnce(Mutex::new(Some(status))))]);
             let message = eth::ValidatorRegistration { pubkey: KEY.0, ..Default::default() };

@@ -1,4 +1,4 @@
-//! The flags of `run` that concern several beacon nodes, and what they mean together.
+//! The flags of `run` for using several beacon nodes, and their combined validation.
 
 use anyhow::{Context, ensure};
 use clap::Args;
@@ -39,7 +39,7 @@ pub(crate) struct ChosenBeaconNodes {
 }
 
 impl Run {
-    /// Checks the flags about beacon nodes. An address that is repeated is dropped with a warning, because it would have two votes.
+    /// Validates the beacon node flags. A duplicate URL is dropped with a warning, because that beacon node would be counted twice.
     pub(crate) fn beacon_nodes(&self) -> anyhow::Result<ChosenBeaconNodes> {
         let flags = &self.several_beacon_nodes;
         let mut chosen =
@@ -95,7 +95,7 @@ impl Run {
     }
 }
 
-/// Parses `lighthouse+geth`, `lighthouse`, `+geth` or nothing.
+/// Parses a consensus and an execution client name: `lighthouse+geth`, `lighthouse`, `+geth` or an empty string.
 fn clients(text: &str) -> anyhow::Result<Clients> {
     let (consensus, execution) = text.split_once('+').unwrap_or((text, ""));
     let code = |layer, kind: &str, name: &str| {

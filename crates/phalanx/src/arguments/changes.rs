@@ -112,7 +112,7 @@ pub(crate) struct BuilderFlags {
 }
 
 impl BuilderFlags {
-    /// The builders of all arguments.
+    /// Iterates over the builders from all arguments.
     pub(crate) fn all(&self) -> impl Iterator<Item = &NamedBuilder> {
         self.builders.iter().flat_map(|Secret(NamedBuilders(builders))| builders)
     }

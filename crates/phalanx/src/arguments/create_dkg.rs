@@ -71,7 +71,7 @@ pub(crate) enum DkgAlgorithm {
 }
 
 impl DkgAlgorithm {
-    /// The name in the definition.
+    /// Returns the algorithm's name as written in a cluster definition.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             DkgAlgorithm::Default => "default",
@@ -81,7 +81,7 @@ impl DkgAlgorithm {
     }
 }
 
-/// Parses the version of a new definition.
+/// Parses the format version for a new cluster definition.
 fn version(text: &str) -> Result<cluster::FormatVersion, String> {
     match text {
         "v1.10.0" | "v1.10" => Ok(cluster::FormatVersion::V1_10),

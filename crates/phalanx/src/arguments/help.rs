@@ -1,10 +1,10 @@
-//! The help: `-h` fits one screen and shows what most operators need, `--help` shows everything.
+//! Lays out the help text. `-h` fits on one screen and shows what most operators need, while `--help` shows everything.
 
 use clap::{Arg, Command, CommandFactory};
 
 use super::Arguments;
 
-/// The program's commands by their purposes, a staker's first.
+/// The help's command groups, as a heading and its commands. The commands that a staker needs come first.
 const GROUPS: [(&str, &str); 7] = [
     ("Set up and monitor your node", "up status check deposit validators report backup restore notify"),
     ("Change the cluster", "suggest approve decline retract changes"),
@@ -15,10 +15,10 @@ const GROUPS: [(&str, &str); 7] = [
     ("Other", "version completions manual"),
 ];
 
-/// The short help describes the commands of so many groups, and only names the others.
+/// The short help describes the commands of this many groups, and lists the rest by name only.
 const COMMON_GROUPS: usize = 3;
 
-/// Each command, the flags of its short help, and an example. The help of a group has the first example of its commands.
+/// For each command: its name, the flags in its short help, and an example. A command with subcommands shows the first of their examples.
 #[rustfmt::skip]
 const SHORT: &[(&str, &str, &str)] = &[
     ("up", "beacon-node-endpoints data-dir new network withdrawal-addresses fee-recipient-addresses num-validators nodes notify",
@@ -125,7 +125,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("version", "", ""),
 ];
 
-/// The flags with which the long help of `up` begins.
+/// The flags listed first in the long help of `up`.
 const FIRST_FLAGS_OF_UP: [&str; 5] =
     ["beacon-node-endpoints", "data-dir", "nickname", "notify", "ask-passphrase"];
 
@@ -134,7 +134,7 @@ const DASHBOARD: &str =
 
 const FOR_EXPERTS: &str = "Advanced";
 
-/// The headings that follow them.
+/// The headings in the long help of `up`, in the order in which they follow the first flags.
 const HEADINGS_OF_UP: [&str; 10] = [
     "New cluster",
     "Beacon node",
@@ -148,7 +148,7 @@ const HEADINGS_OF_UP: [&str; 10] = [
     "Custom network",
 ];
 
-/// The command line with its help. It shows no value of a variable, which may be a secret.
+/// Builds the clap command with its help text. The help hides the values of environment variables, which may be secret.
 pub(crate) fn command(is_short: bool) -> Command {
     let flag = |flag: Arg| {
         if flag.is_global_set() {
@@ -160,18 +160,18 @@ pub(crate) fn command(is_short: bool) -> Command {
     with_help(each_flag(Arguments::command(), &flag), "", is_short)
 }
 
-/// Changes the flags of the command and of all below it.
+/// Applies `change` to every flag of the command and of all its subcommands.
 fn each_flag(command: Command, change: &dyn Fn(Arg) -> Arg) -> Command {
     command.mut_args(change).mut_subcommands(|inner| each_flag(inner, change))
 }
 
-/// Gives the command a line of usage that lists no flags. `path` is its full name.
+/// Gives the command a usage line that lists no flags. `path` is its full name.
 pub(crate) fn with_short_usage(command: Command, path: &str) -> Command {
     let arguments = if command.get_positionals().count() > 0 { " [ARGUMENTS]" } else { "" };
     command.override_usage(format!("phalanx {path} [OPTIONS]{arguments}"))
 }
 
-/// Clap has one heading for all commands, so they are listed here.
+/// Lists the commands in groups. Clap itself supports only one heading for all commands.
 fn with_groups(program: Command, is_short: bool) -> Command {
     let header = *program.get_styles().get_header();
     let literal = *program.get_styles().get_literal();

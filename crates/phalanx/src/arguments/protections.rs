@@ -1,15 +1,15 @@
-//! Marks the flags that can turn a protection off. A flag declares this by joining one of the groups below, and a start never takes
-//! that value over from an earlier start.
+//! Marks the flags that can turn a protection off. A flag declares this by joining one of the groups below. The value that disables a
+//! protection is never carried over from an earlier run.
 
 use clap::{ArgGroup, Command};
 
-/// The value 0 or `false` turns the protection off.
+/// The clap group of flags whose value 0 or `false` turns a protection off.
 pub(super) const OFF_AT_0: &str = "protection-off-at-0";
 
-/// The value 1 or `true` turns the protection off.
+/// The clap group of flags whose value 1 or `true` turns a protection off.
 pub(super) const OFF_AT_1: &str = "protection-off-at-1";
 
-/// The groups only label their flags, so any combination is valid.
+/// Returns the clap groups for protection flags. They only label their flags, so any combination is valid.
 pub(super) fn groups() -> [ArgGroup; 2] {
     [OFF_AT_0, OFF_AT_1].map(|name| ArgGroup::new(name).multiple(true))
 }

@@ -13,15 +13,15 @@ use url::Url;
 
 use super::values::{bare, service};
 
-/// Replaces the value in messages.
+/// The placeholder shown instead of a secret value.
 const HIDDEN: &str = "…";
 
-/// A value that is never shown.
+/// An argument value that never appears in errors or `Debug` output.
 #[derive(Clone)]
 pub(crate) struct Secret<T>(pub(crate) T);
 
 impl<T> Secret<T> {
-    /// The values themselves.
+    /// Unwraps a list of secrets into their plain values.
     pub(crate) fn all(secrets: Vec<Secret<T>>) -> Vec<T> {
         secrets.into_iter().map(|secret| secret.0).collect()
     }
@@ -61,12 +61,12 @@ impl<T: Readable> TypedValueParser for Parser<T> {
     }
 }
 
-/// Removes from an error of clap what may be a secret in the wrong place.
+/// Redacts anything in a clap error that may be a misplaced secret.
 pub(crate) fn without_secrets(error: Error) -> Error {
     without_password(without_stray_word(error))
 }
 
-/// Removes the word from an error about an unexpected argument: it may be the rest of a secret with a space in it.
+/// Redacts the argument in an "unexpected argument" error, because it may be the rest of a secret that contains a space.
 fn without_stray_word(error: Error) -> Error {
     match error.get(ContextKind::InvalidArg) {
         Some(ContextValue::String(word))
@@ -84,7 +84,7 @@ fn without_stray_word(error: Error) -> Error {
     }
 }
 
-/// Removes a refused value that has a password, as when the address of a service was pasted after another flag.
+/// Redacts a rejected value that contains a password, such as a service URL pasted after the wrong flag.
 fn without_password(error: Error) -> Error {
     let has_password = |value: &str| value.split_once('@').is_some_and(|(user, _)| user.contains(':'));
     match (error.get(ContextKind::InvalidArg), error.get(ContextKind::InvalidValue)) {
@@ -104,14 +104,14 @@ impl Readable for super::values::NamedBuilders {
     }
 }
 
-/// An address on the web.
+/// Parses the URL of a web service.
 impl Readable for Url {
     fn read(text: &str) -> Result<Url, String> {
         service(text)
     }
 }
 
-/// A relay, whose URL may have a password or a key.
+/// Parses a relay, whose URL may contain a password or an access key.
 impl Readable for net::RelaySource {
     fn read(text: &str) -> Result<net::RelaySource, String> {
         let text = bare(text);
@@ -120,7 +120,7 @@ impl Readable for net::RelaySource {
     }
 }
 
-/// An HTTP header: `name=value`, or `name: value` as for curl.
+/// Parses an HTTP header: `name=value`, or `name: value` as in curl.
 impl Readable for (String, String) {
     fn read(text: &str) -> Result<(String, String), String> {
         let (name, value) = bare(text).split_once(['=', ':']).ok_or(
@@ -130,7 +130,7 @@ impl Readable for (String, String) {
     }
 }
 
-/// A token.
+/// Parses an access token.
 impl Readable for String {
     fn read(text: &str) -> Result<String, String> {
         Ok(bare(text).to_owned())

@@ -1,4 +1,4 @@
-//! The flags that describe a node, in groups that all commands share. `settings` fills in what follows from the node's directory.
+//! The flags that describe a node, in groups shared by all commands. `settings` fills in defaults from the node's data directory.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use super::Secret;
 use super::values::{duration, listen_address};
 use crate::passphrase;
 
-/// The usual port for peers.
+/// The default port for peer connections.
 pub(crate) const P2P_PORT: u16 = 3610;
 
 /// Where a node's files are.
@@ -98,14 +98,14 @@ pub(crate) struct Signing {
 }
 
 impl Signing {
-    /// The passphrase of the keystores, if they need one. It may ask the operator.
+    /// Returns the keystores' passphrase, if they need one. May prompt the operator.
     pub(crate) fn passphrase(&self) -> anyhow::Result<Option<Passphrase>> {
         let Some(keystores) = &self.validator_keys_dir else { return Ok(None) };
         passphrase::for_keystores(keystores, self.validator_keys_password_file.as_deref())
     }
 
-    /// All remote signers behind TLS are trusted alike. Those without it take no certificates, unless there are no others: then
-    /// the flags are a mistake, and the signer says so.
+    /// Returns the remote signers' configurations. All HTTPS signers share the same certificates. HTTP signers get none, unless no signer
+    /// uses HTTPS: then the certificate flags are a mistake, and are passed on so that the client reports it.
     pub(crate) fn remote_signers(&self) -> Vec<RemoteSignerConfig> {
         let client_certificate = self.web3signer_cert_file.clone().zip(self.web3signer_key_file.clone());
         let some_have_tls = self.web3signer_url.iter().any(|Secret(url)| url.scheme() == "https");
@@ -124,7 +124,8 @@ impl Signing {
         self.web3signer_url.iter().map(config).collect()
     }
 
-    /// Where a command finds the node's key shares. It needs no private key, which only tells them from those of other nodes.
+    /// Returns where a command finds the node's key shares. The identity key is optional, and only distinguishes this node's shares from
+    /// those of other nodes.
     pub(crate) fn sources(&self, node: &NodeFiles, lock: &cluster::Lock) -> anyhow::Result<ShareSources> {
         let key = store::cluster_files::load_key(&node.private_key_file).ok();
         Ok(ShareSources {
@@ -189,7 +190,7 @@ pub(crate) struct BeaconNodes {
 }
 
 impl BeaconNodes {
-    /// The beacon nodes for a command, which has no duty to be in time for.
+    /// Returns all configured beacon nodes for use by a command. A command has no duty deadline, so the default timeout is long.
     pub(crate) fn endpoints(&self) -> Endpoints {
         let others = self.fallback_beacon_node_endpoints.iter().chain(&self.spare_beacon_node_endpoints);
         let urls = self.beacon_node_endpoints.iter().chain(others);
@@ -232,7 +233,7 @@ impl ValidatorApi {
         Some(node::TlsFiles { certificate, key, client_authority: self.vc_tls_client_ca_file.clone() })
     }
 
-    /// Where a command on the node's machine reaches it.
+    /// Returns the URL at which a command on the same machine can reach the node's validator API.
     pub(crate) fn url(&self) -> Option<Url> {
         let mut address = self.address()?;
         if address.ip().is_unspecified() {

@@ -1,4 +1,4 @@
-//! The kinds of values. Each has one type and one reader, so a spelling that one flag takes is taken by all flags of its kind.
+//! Parsers for flag values. Each kind of value has one type and one parser, so all flags of a kind accept the same spellings.
 
 mod builder;
 mod named;
@@ -14,7 +14,7 @@ pub(crate) use path::PathToWrite;
 pub(crate) use quantity::{Eth, GAS_LIMITS, Gas, Gwei, WholeEth, duration};
 pub(crate) use text::{bare, item, unquoted};
 
-/// Parses an address of the execution layer.
+/// Parses an execution layer address.
 pub(super) fn address(text: &str) -> Result<eth::Address, cluster::Error> {
     cluster::typed_address(bare(text))
 }
@@ -34,7 +34,7 @@ fn at_slot<T: std::str::FromStr>(text: &str) -> Option<(T, u64)> {
     Some((subject.parse().ok()?, slot.parse().ok()?))
 }
 
-/// How much a node asks of what no duty needs.
+/// Parses `off`, `recent` or `all`, which sets how many requests a node makes that no duty needs.
 pub(crate) fn optional_requests(text: &str) -> Result<node::OptionalRequests, String> {
     match text.trim().to_lowercase().as_str() {
         "off" => Ok(node::OptionalRequests::Off),

@@ -31,7 +31,7 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     let is_flag =
         settings.given(backup::KEYSTORES_PASSPHRASE).is_some_and(|setting| setting.origin == Origin::Flag);
     let named = signing.validator_keys_password_file.as_deref().filter(|file| is_flag || file.is_file());
-    // A script that names the backup's passphrase is asked no question.
+    // Do not prompt when a script supplies the backup's passphrase.
     let of_keystores = match (&signing.validator_keys_dir, &arguments.password_file) {
         (Some(directory), None) => passphrase::for_keystores(directory, named)?,
         _ => passphrase::at_hand(named)?,
@@ -139,7 +139,8 @@ fn usual_name(collected: &Collected) -> String {
     format!("phalanx-operator{}-{time}.tar.age", collected.operator)
 }
 
-/// Writes a new file, or leaves none. It sets no permissions after the creation, which the file system of a USB stick would refuse.
+/// Writes a new file, and leaves none behind on failure. Permissions are not changed after creation, because a USB stick's file system
+/// would reject that.
 pub(super) fn write_new(path: &Path, sealed: &Sealed) -> anyhow::Result<()> {
     let cannot_write = || format!("cannot write {}", path.display());
     let mut file =
@@ -154,7 +155,7 @@ pub(super) fn write_new(path: &Path, sealed: &Sealed) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Names what the node needs and the backup lacks.
+/// Warns about anything that the node needs but the backup does not include.
 fn warn_of_gaps(collected: &Collected, has_remote_signer: bool) {
     if collected.without_keystore > 0 {
         let place = if has_remote_signer {
@@ -194,7 +195,7 @@ fn warn_of_expiry(backup: &backup::Backup) {
     }
 }
 
-/// Makes a node's directory from a backup.
+/// Restores a node's data directory from a backup.
 pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
     let Restore { file, password_file, parcel: bundle, parcel_lock_file: bundle_lock_file, data_dir } =
         arguments;
@@ -288,7 +289,7 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The user who owns this path, or the nearest directory above it that exists.
+/// Returns the user ID that owns this path, or its nearest existing ancestor.
 fn owner(path: &Path) -> Option<u32> {
     let nearest = std::path::absolute(path).ok()?.ancestors().find_map(|place| place.metadata().ok())?;
     Some(std::os::unix::fs::MetadataExt::uid(&nearest))

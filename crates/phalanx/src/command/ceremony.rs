@@ -1,4 +1,4 @@
-//! What the commands for ceremonies share.
+//! Code shared by the commands that run a key ceremony.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -32,7 +32,7 @@ pub(crate) fn take_part(
     take_part_until(options, keymanager, complete_directory, |_| false)
 }
 
-/// Like [`take_part`]. This node leaves as soon as `can_leave` says so of its progress.
+/// Like [`take_part`], but leaves the ceremony as soon as `can_leave` returns true for its progress.
 pub(crate) fn take_part_until(
     options: Options,
     keymanager: &KeymanagerFlags,
@@ -79,7 +79,7 @@ pub(crate) fn take_part_until(
     })
 }
 
-/// The network with this fork version, which is all that cluster files say about it.
+/// Returns the network with this fork version. Cluster files identify a network only by its fork version.
 pub(crate) fn network(version: eth::Version, testnet: &Testnet) -> anyhow::Result<Network> {
     let known =
         if testnet.testnet_fork_version.is_none() { Network::from_fork_version(version) } else { None };
@@ -95,12 +95,12 @@ pub(crate) fn network(version: eth::Version, testnet: &Testnet) -> anyhow::Resul
     require_runnable(network)
 }
 
-/// The journal that the flags name, or else the usual one.
+/// Returns the ceremony journal's path from the flags, or else the default, `usual`.
 pub(crate) fn journal(flags: &CeremonyFlags, usual: PathBuf) -> PathBuf {
     flags.journal_file.as_deref().map_or(usual, PathBuf::from)
 }
 
-/// The options that all ceremonies share. `ledger` and `fee_files` are for changes of a cluster only.
+/// Builds the options that all ceremonies share. The `ledger` and `fee_files` fields are only for cluster changes.
 pub(crate) fn options(
     plan: Plan,
     journal_file: PathBuf,
@@ -135,7 +135,7 @@ pub(crate) fn options(
     })
 }
 
-/// Refuses weak encryption for keys that hold real money.
+/// Rejects weak keystore encryption on networks with real funds.
 pub(super) fn require_safe_keys(has_insecure_keys: bool, network: &Network) -> anyhow::Result<()> {
     if has_insecure_keys && network.name == "mainnet" {
         bail!("--insecure-keys is not allowed on mainnet");
@@ -143,7 +143,7 @@ pub(super) fn require_safe_keys(has_insecure_keys: bool, network: &Network) -> a
     Ok(())
 }
 
-/// Shows the progress: as one changing line on a terminal, otherwise as a line for each change.
+/// Displays a ceremony's progress: as one updating line on a terminal, and otherwise as a new line for each change.
 pub(super) struct ProgressDisplay {
     bar: Option<ProgressBar>,
 }
@@ -213,8 +213,8 @@ fn in_words(progress: &Progress) -> String {
     }
 }
 
-/// The flags of `phalanx run` that name this node's files. The node signs itself, unless a validator client has got the
-/// keystores.
+/// Returns the `phalanx run` flags that point to this node's files in the directory `place`. They include the keystores, unless those were
+/// imported into a validator client.
 pub(super) fn node_flags(place: &Path, keymanager: &KeymanagerFlags) -> String {
     let place = place.display();
     let mut flags =
@@ -225,12 +225,12 @@ pub(super) fn node_flags(place: &Path, keymanager: &KeymanagerFlags) -> String {
     flags
 }
 
-/// The flag that names the passphrase's file, if there is one.
+/// Returns the flag that points to the passphrase file, or an empty string if there is none.
 pub(super) fn passphrase_flag(file: Option<&Path>) -> String {
     file.map(|file| format!(" --validator-keys-password-file {}", file.display())).unwrap_or_default()
 }
 
-/// When to leave out a flag of [`node_flags`].
+/// Returns a hint on when to omit `--validator-keys-dir` from the [`node_flags`].
 pub(super) fn signing_hint(keymanager: &KeymanagerFlags) -> &'static str {
     match keymanager.keymanager_address {
         Some(_) => "",

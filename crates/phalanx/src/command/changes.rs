@@ -1,10 +1,10 @@
-//! `phalanx suggest`, `approve`, `decline`, `retract` and `changes`: the operator's side of a change of a running cluster.
+//! `phalanx suggest`, `approve`, `decline`, `retract` and `changes`: the commands with which operators change a running cluster.
 //!
 //! ```text
-//!   checks ──► screen ──► question ──► signatures ──► `store::changes` ──► the node
+//!   checks ──► screen ──► prompt ──► signatures ──► `store::changes` ──► the node
 //! ```
 //!
-//! **Never here:** who has to approve what (`reconfiguration`); a connection to a peer, which only the node has.
+//! **Never here:** the rules on who must approve what (`reconfiguration`), or connections to peers, which only the node has.
 
 mod builders;
 mod consent;

@@ -1,4 +1,4 @@
-//! `phalanx check`.
+//! `phalanx check`: tests everything that the node needs, and reports the problems.
 
 mod screen;
 #[cfg(test)]
@@ -17,7 +17,7 @@ use crate::environment::runtime;
 use crate::settings::Settings;
 use crate::terminal;
 
-/// A node waits for a slow beacon node, so the check gives it a slot of mainnet too.
+/// The timeout for beacon node requests, one mainnet slot. A running node waits for a slow beacon node, so the check does too.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(12);
 
 /// Examines everything that the node needs. The exit code is 0 if nothing is wrong.
@@ -60,7 +60,7 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// How a start with this configuration would go.
+/// Determines whether a node started with this configuration would be sandboxed.
 fn confinement(config: &node::Config) -> Confinement {
     match node::UnconfinedReason::of(config) {
         Ok(None) => Confinement::Confined { is_as_root: node::is_confined_as_root(&config.data) },
@@ -72,7 +72,7 @@ fn confinement(config: &node::Config) -> Confinement {
     }
 }
 
-/// What is examined of a node with this configuration.
+/// Converts a node's configuration into the configuration of the checks.
 fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Config {
     let builder_api = config.takes_builders();
     setup::check::Config {

@@ -42,7 +42,7 @@ pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// An edited address would otherwise look as if the operators had agreed on it.
+/// Returns a warning if the file does not match its hash. An edited address would otherwise look as if the operators had agreed on it.
 fn hash_warning(file: &ClusterFile) -> Option<String> {
     let checked = match file {
         ClusterFile::Definition(definition) => definition.check_hashes(),
@@ -55,12 +55,12 @@ fn hash_warning(file: &ClusterFile) -> Option<String> {
     })
 }
 
-/// The file that is named, or the node's lock.
+/// Returns the cluster file given on the command line, or else the path of the node's lock.
 fn source(named: Option<&Secret<String>>, node: &NodeFiles) -> String {
     named.map_or_else(|| node.lock_file.display().to_string(), |source| source.0.clone())
 }
 
-/// The file of changed fee recipients that belongs to that lock.
+/// Returns the path of the fee recipient overrides file that belongs to the given lock, or else to the node's lock.
 fn overrides_file(named: Option<&Secret<String>>, node: &NodeFiles) -> PathBuf {
     named.map_or_else(|| node.overrides(), |source| store::fees::beside(source.0.as_ref()))
 }

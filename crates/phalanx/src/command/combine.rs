@@ -1,4 +1,4 @@
-//! `phalanx combine`: recovers the validators' whole keys, to end a cluster.
+//! `phalanx combine`: reconstructs the validators' whole keys from key shares, to dissolve a cluster.
 
 mod history;
 
@@ -169,7 +169,7 @@ fn history_file(history: &slashing::Interchange) -> Artefact {
     Artefact { path: names::SIGNING_HISTORY.to_owned(), mode: 0o444, bytes }
 }
 
-/// Tells the operator where the whole keys are, and what is known of their signing history.
+/// Prints where the whole keys are, and what is known about their signing history.
 fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -> anyhow::Result<()> {
     let file = names::SIGNING_HISTORY;
     let history = match (&past_signing.history, past_signing.replaced_after) {

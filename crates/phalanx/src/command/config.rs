@@ -1,4 +1,4 @@
-//! `phalanx config check`.
+//! `phalanx config check`: shows a node's settings, and tests whether the node would start with them.
 
 use std::process::ExitCode;
 
@@ -22,10 +22,10 @@ pub(crate) const WOULD_NOT_START: &str = "the node would not start with this con
 /// The exit code if the node would start, but ignore some lines of its settings.
 pub(super) const IGNORES_LINES: u8 = 3;
 
-/// How many keystores a message names.
+/// The maximum number of keystores listed in one message.
 const NAMED_KEYSTORES: usize = 5;
 
-/// Shows the settings of the node that are not defaults and where each comes from, then tries its start.
+/// Shows the node's non-default settings and the source of each, then does a trial startup.
 pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitCode> {
     let given = settings.taken.iter().filter_map(|setting| settings.given(&setting.name));
     let mut lines: Vec<String> = Vec::new();
@@ -70,7 +70,7 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns why the start would drop keystores.
+/// Does a trial startup. Returns the reason for each keystore that the node would drop.
 fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> {
     arguments.log.log_output_path.as_deref().map(logging::try_file).transpose()?;
     let config = config(arguments, start_log(&Log { log_output_path: None, ..arguments.log.clone() })?)?;
@@ -93,7 +93,8 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
     })
 }
 
-/// The node starts without these keystores, but is of no use to their validators unless a remote signer stands in.
+/// Fails if the node would drop keystores, or only warns if it has a remote signer. The node would start, but could not otherwise sign for
+/// those validators.
 fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Result<()> {
     let mut reasons: Vec<String> =
         dropped.iter().take(NAMED_KEYSTORES).map(|why| terminal::one_line(why)).collect();
@@ -109,7 +110,8 @@ fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Res
     Ok(())
 }
 
-/// The values without secrets. Their type says what they are: the text may have quotes, or lack a scheme.
+/// Returns a setting's values with secrets redacted. Secrets are recognized by their parsed type, because the raw text may be quoted or
+/// have no scheme.
 fn shown(id: &str, matches: &ArgMatches) -> Option<Vec<String>> {
     let relay = |relay: &RelaySource| match relay {
         RelaySource::Url(url) => address(url),

@@ -1,4 +1,4 @@
-//! `phalanx create cluster`.
+//! `phalanx create cluster`: creates the keys and files of all nodes on one machine.
 
 mod split;
 
@@ -227,7 +227,7 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
     Ok(history)
 }
 
-/// Tells the operator what the new cluster consists of, and what to do next.
+/// Prints a summary of the new cluster, and the next steps.
 fn print_result(
     arguments: &CreateCluster,
     cluster: &cluster::NewCluster,

@@ -1,4 +1,4 @@
-//! `phalanx create dkg`.
+//! `phalanx create dkg`: writes the cluster definition for a key ceremony.
 
 use std::fs;
 use std::process::ExitCode;

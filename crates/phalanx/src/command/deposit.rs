@@ -1,5 +1,5 @@
-//! `phalanx deposit check|sign|combine`: says which deposits are missing, and makes further ones from files that the
-//! operators exchange.
+//! `phalanx deposit check|sign|combine`: reports which deposits are missing, and creates further deposits from files that the operators
+//! exchange.
 
 pub(super) mod advice;
 mod check;
@@ -14,15 +14,15 @@ pub(crate) use check::check;
 pub(crate) use combine::combine;
 pub(crate) use sign::sign;
 
-/// Longest file that is read. It has room for 65,536 validators with a few deposits each.
+/// The maximum size of a partial deposits file, enough for 65,536 validators with a few deposits each.
 const MAX_BYTES: usize = 256 << 20;
 
 /// Deposits signed with one node's shares.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct PartialDeposits {
-    /// The index of the share that signed, from 1.
+    /// The 1-based index of the share that signed.
     share_index: u8,
-    /// The network.
+    /// The fork version that identifies the network.
     fork_version: Version,
     /// The deposits, signed with the share.
     deposits: Vec<DepositData>,

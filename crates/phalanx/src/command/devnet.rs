@@ -1,4 +1,4 @@
-//! `phalanx devnet`.
+//! `phalanx devnet`: runs a local test cluster, and reports on its duties.
 
 mod demo;
 
@@ -17,7 +17,7 @@ use crate::environment::{runtime, start_log, terminal_log};
 use crate::signals::StopSignals;
 use crate::terminal;
 
-/// Runs a cluster and prints a report. The exit code is 0 only without missed duties and problems.
+/// Runs a cluster and prints a report. The exit code is 0 only if there were no missed duties or problems.
 pub(crate) fn run(mut arguments: Devnet) -> anyhow::Result<ExitCode> {
     start_log(&terminal_log(&arguments.log))?;
     let is_demo = arguments.demo;
@@ -52,7 +52,7 @@ pub(crate) fn run(mut arguments: Devnet) -> anyhow::Result<ExitCode> {
     Ok(code(&report))
 }
 
-/// Prints a line of progress. A closed terminal does not stop the run, since its exit code still counts.
+/// Prints a progress line. A closed terminal does not stop the run, because its exit code still matters.
 fn print_progress(progress: &impl Display, is_json: bool) {
     if is_json {
         drop(writeln!(std::io::stderr(), "{progress}"))
@@ -122,7 +122,7 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     Ok(options)
 }
 
-/// The exits as given. Without any, a run on the embedded chain exits one validator.
+/// Returns the exits to schedule. If none are given, a run on the embedded chain exits one validator.
 fn exits(given: Vec<(u64, u64)>, options: &Options) -> Vec<(ValidatorIndex, Slot)> {
     if given.is_empty() && options.beacon_node.is_none() && options.validators > 1 {
         let last = options.validators.saturating_sub(1);

@@ -27,7 +27,7 @@ use crate::command::{ceremony, fee_recipient};
 use crate::environment::{start_log, terminal_log};
 use crate::{passphrase, terminal};
 
-/// Takes part in a change.
+/// Takes part in the key ceremony for a cluster change.
 pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let common = match &edit {
         Edit::AddValidators(edit) => &edit.common,
@@ -137,7 +137,7 @@ fn one_each(flag: &str, given: &[eth::Address], validators: usize) -> anyhow::Re
     }
 }
 
-/// The position of the operator with the key of this record.
+/// Returns the position in the lock of the operator with this ENR's key.
 fn position(lock: &Lock, record: &Enr) -> anyhow::Result<PeerIndex> {
     let share = lock
         .share_index(&record.public_key)
@@ -231,7 +231,7 @@ fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow:
     terminal::say(&lines.join("\n"))
 }
 
-/// The same peers at the same ports, by their positions in the new lock. Operators that have left have none.
+/// Renumbers the peer addresses in `flags` by the operators' positions in the new lock. Drops the operators who have left.
 fn renumbered(lock: &Lock, plan: &Plan, flags: &PeerFlags) -> PeerFlags {
     let number = |peer: u8| {
         let operator = plan.operator(PeerIndex(peer))?;
@@ -242,7 +242,7 @@ fn renumbered(lock: &Lock, plan: &Plan, flags: &PeerFlags) -> PeerFlags {
     PeerFlags { p2p_peers: peers.collect(), ..flags.clone() }
 }
 
-/// The handover, as the signing history of the new node contains it.
+/// Describes the handover from the old key shares to the new ones, based on the new node's signing history.
 fn handover(directory: &Path) -> anyhow::Result<String> {
     let last = store::lock_rotation::last_old_epoch(&directory.join(names::SIGNING_HISTORY))?;
     let last = last.context("the first epoch for the new key shares is missing")?;

@@ -27,7 +27,7 @@ pub(crate) use apply::apply;
 pub(super) use review::{Change, Fees, Review};
 pub(crate) use sign::sign;
 
-/// Prints a line for each validator.
+/// Prints each validator's fee recipient and gas limit.
 pub(crate) fn list(node: &NodeFiles) -> anyhow::Result<ExitCode> {
     let lock = node.lock()?;
     let holding = Holding::read(&lock, &cluster_files::key_table(&lock, &node.lock_file)?, node.overrides())?;
@@ -40,7 +40,7 @@ pub(crate) fn list(node: &NodeFiles) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Each validator's latest valid registration, by the node's files.
+/// Returns each validator's latest valid registration, according to the node's files.
 pub(in crate::command) fn registrations_in_effect(
     node: &NodeFiles,
     lock: &cluster::Lock,
@@ -49,26 +49,26 @@ pub(in crate::command) fn registrations_in_effect(
     Ok(Holding::read(lock, &keys, node.overrides())?.registrations)
 }
 
-/// Longest file that is read. It has room for 65,536 validators.
+/// The maximum size of a partial registrations file, enough for 65,536 validators.
 const MAX_BYTES: usize = 64 << 20;
 
 /// Registrations signed with one node's shares.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct PartialRegistrations {
-    /// The index of the share that signed, from 1.
+    /// The 1-based index of the share that signed.
     share_index: u8,
-    /// The network.
+    /// The fork version that identifies the network.
     fork_version: Version,
     /// The registrations, signed with the share.
     registrations: Vec<SignedValidatorRegistration>,
-    /// For a change of the gas limit alone: the timestamp of the registration from which the first operator took each fee
-    /// recipient. An operator that knows a later one sees that the file would undo it.
+    /// When only the gas limit changes: the timestamp of the registration from which the initiating operator copied each fee recipient. An
+    /// operator with a later registration can then detect that the file would revert it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }
 
 impl PartialRegistrations {
-    /// Reads an operator's file.
+    /// Reads one operator's file of partial registrations.
     fn read(path: &Path) -> anyhow::Result<PartialRegistrations> {
         let all = partials::read(path, store::formats::Format::PARTIAL_FEES, MAX_BYTES)?;
         let several = |_| {

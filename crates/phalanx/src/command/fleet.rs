@@ -1,4 +1,4 @@
-//! `phalanx fleet`: thin fronts that do another command at the node of each cluster.
+//! `phalanx fleet`: thin wrappers that run another command for this operator's node in each of many clusters.
 
 mod backups;
 mod changes;
@@ -73,14 +73,14 @@ fn targets(fleet_dir: &Path, file: Option<&Path>) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Whether `fleet targets` has written this file. A list of other targets is somebody's configuration.
+/// Returns true if `fleet targets` wrote this file. Any other target list is someone else's configuration.
 fn has_targets(path: &Path) -> bool {
     let file = super::partials::bytes(path, 4 << 20).ok();
     let targets = file.and_then(|file| serde_json::from_slice::<Vec<serde_json::Value>>(&file).ok());
     targets.is_some_and(|all| all.iter().all(|target| target["labels"]["fleet_cluster"].is_string()))
 }
 
-/// Refuses to write over a file of another kind, since that may be a key or the settings.
+/// Refuses to overwrite a file of another kind, which might be a key or the settings.
 fn require_replaceable(path: &Path, kind: &str, is_of_kind: impl Fn(&Path) -> bool) -> anyhow::Result<()> {
     let is_free = path.metadata().map_or(true, |file| file.is_file() && file.len() == 0);
     ensure!(

@@ -13,7 +13,7 @@ use store::ledger_setup;
 
 use crate::terminal;
 
-/// Reads all named files as one history.
+/// Reads the given files and merges them into one signing history.
 pub(super) fn read(named: &[PathBuf]) -> anyhow::Result<Interchange> {
     let parse = |json: &[u8]| {
         Interchange::parse(json).map_err(|error| match error {
@@ -30,8 +30,8 @@ pub(super) fn read(named: &[PathBuf]) -> anyhow::Result<Interchange> {
     Interchange::join(histories).with_context(|| format!("cannot merge {}", names(named)))
 }
 
-/// A sentence for each key that a validator client could not delete, if a file is its answer to that request. Call it after [`read`],
-/// which limits the size of the files.
+/// If a file is a validator client's response to a key deletion request, returns a message for each key that was not deleted. Call this
+/// after [`read`], which limits the size of the files.
 pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
     #[derive(Deserialize)]
     struct Response {
@@ -70,7 +70,7 @@ pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
     failures
 }
 
-/// Splits names at commas, unless a file has the whole name.
+/// Splits path arguments at commas, unless a file exists with the unsplit name.
 fn files(named: &[PathBuf]) -> Vec<PathBuf> {
     let split = |name: &PathBuf| match name.to_str().filter(|text| text.contains(',') && !name.exists()) {
         Some(text) => {
@@ -81,19 +81,19 @@ fn files(named: &[PathBuf]) -> Vec<PathBuf> {
     named.iter().flat_map(split).collect()
 }
 
-/// The files as a list for messages.
+/// Formats the file names as a list for messages.
 pub(super) fn names(named: &[PathBuf]) -> String {
     files(named).iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// Warns of signatures that contradict each other.
+/// Warns about conflicting signatures in a signing history.
 pub(super) fn warn_of(conflicts: &[Conflict]) {
     for conflict in conflicts {
         eprintln!("warning: {}: {}. Conflicting signatures may already exist", conflict.key, conflict.why);
     }
 }
 
-/// Asks the operator to confirm that validators without a signature in the history have never signed.
+/// Prompts the operator to confirm that validators without a signature in the history have never signed.
 pub(super) fn confirm_never_signed(keys: &[GroupKey], is_confirmed: bool) -> anyhow::Result<()> {
     if keys.is_empty() {
         return Ok(());

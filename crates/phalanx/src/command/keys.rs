@@ -1,4 +1,4 @@
-//! `phalanx keys`: changes how keystores are protected, and deletes the keystores of former key shares.
+//! `phalanx keys`: changes how keystores are protected, and deletes the keystores of old key shares.
 
 mod old_shares;
 
@@ -54,8 +54,8 @@ fn protect(
     let count = match &place.output_dir {
         Some(to) => copy(from, to, old.as_ref(), new.as_ref())?,
         None => {
-            // Convert the keystores of former locks first. If the command is interrupted, the current keystores still have the old
-            // passphrase. So the operator can run the same command again.
+            // Convert the keystores of previous locks first. If the command is interrupted, the current keystores still have the old
+            // passphrase, so the operator can rerun the same command.
             if settings.is_own_keystores(from) {
                 convert_old_keystores(place, old.as_ref(), new.as_ref())?;
             }
@@ -71,7 +71,7 @@ fn protect(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Tells the operator to convert this directory of former keystores first, in a separate run.
+/// Returns the hint to convert this directory of old keystores first, in a separate run.
 fn convert_separately_hint(directory: &Path) -> String {
     format!(
         "the current keystores were not changed, because the old keystores could not be converted along with them. Convert the old \
@@ -80,8 +80,8 @@ fn convert_separately_hint(directory: &Path) -> String {
     )
 }
 
-/// Re-encrypts the keystores of the node's former cluster locks. Call this before converting the current keystores. A failure here then
-/// leaves the current keystores unchanged.
+/// Re-encrypts the keystores of the node's previous cluster locks. Call this before converting the current keystores, so that a failure
+/// here leaves those unchanged.
 fn convert_old_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,
@@ -94,7 +94,7 @@ fn convert_old_keystores(
     Ok(())
 }
 
-/// Tells the operator how the keystores are now protected, and what to do next.
+/// Prints how the keystores are now protected, and the next steps.
 fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> anyhow::Result<()> {
     let from = &place.validator_keys_dir;
     let to = place.output_dir.as_deref().unwrap_or(from).display();
@@ -125,7 +125,7 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
 /// - If `file` is given, read the passphrase from it.
 /// - If some keystores still have password files, reuse `current`, so that all keystores share one passphrase.
 /// - If there is no terminal, reuse `current`.
-/// - Ask the operator.
+/// - Prompt the operator.
 fn new_passphrase(
     file: Option<&Path>,
     current: Option<&Passphrase>,

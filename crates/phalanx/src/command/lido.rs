@@ -8,7 +8,7 @@ use diagnosis::lido::{self, Payout, WrongFees};
 use eth::ValidatorRegistration;
 use store::{cluster_files, fees};
 
-/// Where the stake and the fees of each validator of a lock go now.
+/// The current withdrawal address and fee recipient of each validator in a lock.
 pub(super) struct Payouts {
     chain: eth::Version,
     validators: Vec<Payout>,
@@ -29,7 +29,8 @@ impl Payouts {
         Payouts { chain: lock.definition.fork_version, validators: validators.map(payout).collect() }
     }
 
-    /// Reads the changes from the node's file. If that is unusable, the lock's fee recipients count, as they do for a starting node.
+    /// Reads the fee recipients from the node's overrides file. If that is unusable, falls back to those in the lock, as a starting node
+    /// does.
     pub(super) fn read(lock: &Lock, lock_file: &Path, overrides_file: &Path) -> Payouts {
         let mut registrations = fees::in_lock(lock);
         let entries = fees::read(overrides_file).unwrap_or_default();
@@ -52,7 +53,7 @@ impl Payouts {
         WrongFees::find(self.chain, self.validators.iter().copied(), self.validators.len())
     }
 
-    /// A warning for each wrong fee recipient, and one with the command that fixes those of Lido's validators.
+    /// Returns a warning for each wrong fee recipient, plus one with the command that fixes the Lido validators' fee recipients.
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = lido::fee_warnings(
             self.chain,

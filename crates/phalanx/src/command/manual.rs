@@ -1,4 +1,4 @@
-//! `phalanx completions` and `phalanx manual`, whose results come with the packages.
+//! `phalanx completions` and `phalanx manual`, which generate the shell completions and man pages that ship in the packages.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -9,7 +9,7 @@ use crate::arguments::NotifyTest;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Tries each receiver of alerts. The exit code is 0 if all have accepted.
+/// Tests each alert receiver. The exit code is 0 if all of them accept the message.
 pub(crate) fn test(arguments: &NotifyTest) -> anyhow::Result<ExitCode> {
     let config = arguments.alerts.config()?;
     let own_file = arguments.node.data_dir.join(store::names::CONFIGURATION);

@@ -1,5 +1,5 @@
-//! Messages that each operator signs with its key shares. The operators exchange the signatures as files, and a threshold of
-//! them makes the validator's. Deposits, registrations and exits have this in common.
+//! Partial signatures that operators exchange as files, for deposits, registrations and exits. Each operator signs with their key shares,
+//! and a threshold of partial signatures combines into the validator's signature.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +21,7 @@ use crate::arguments::{NodeFiles, Signing};
 /// The signatures for each message, by share.
 pub(super) type Gathered<M> = BTreeMap<M, BTreeMap<ShareIndex, SignatureBytes>>;
 
-/// Whatever signs for the node, if it can sign for all these validators.
+/// Opens the node's keystores or remote signers. Fails unless they can sign for all of these validators.
 pub(super) async fn signer(
     node: &NodeFiles,
     signing: &Signing,
@@ -41,18 +41,18 @@ pub(super) fn warn_of(signer: &ShareSigner) {
     signer.warnings().iter().for_each(|warning| eprintln!("warning: {}", crate::terminal::one_line(warning)));
 }
 
-/// Writes an operator's file.
+/// Writes this operator's file of partial signatures.
 pub(super) fn write(path: &Path, content: &impl Serialize) -> anyhow::Result<()> {
     let json = serde_json::to_vec_pretty(content).context("cannot write JSON")?;
     Ok(directory::replace_file(path, &json, 0o644)?)
 }
 
-/// The content of a file that an operator names.
+/// Reads a file that the operator specified, up to `max_bytes`.
 pub(super) fn bytes(path: &Path, max_bytes: usize) -> anyhow::Result<Vec<u8>> {
     Ok(store::cluster_files::read("the file", path, "Check the path", max_bytes)?)
 }
 
-/// The documents of this format in a file.
+/// Reads and parses all documents of this format in a file.
 pub(super) fn read<T: DeserializeOwned>(
     path: &Path,
     format: Format,
@@ -95,7 +95,7 @@ pub(super) fn gather<M: Ord>(
     Ok(())
 }
 
-/// Which signatures are missing, in words.
+/// Describes how many more operators must sign, or returns `None` if the threshold is reached.
 pub(super) fn missing(partials: &BTreeMap<ShareIndex, SignatureBytes>, threshold: usize) -> Option<String> {
     let missing = threshold.checked_sub(partials.len()).filter(|missing| *missing > 0)?;
     let signed: Vec<String> =
@@ -103,7 +103,7 @@ pub(super) fn missing(partials: &BTreeMap<ShareIndex, SignatureBytes>, threshold
     Some(format!("{} must sign (signed so far: {})", count(missing, "more operator"), signed.join(", ")))
 }
 
-/// Combines the signatures of each message, of which none may be [`missing`].
+/// Combines the partial signatures of each message. No message may have signatures [`missing`].
 pub(super) fn combine<M: Copy>(
     gathered: Gathered<M>,
     keys: &KeyTable,

@@ -33,7 +33,7 @@ use crate::environment::runtime;
 use crate::signals::StopSignals;
 use crate::{settings, terminal};
 
-/// The longest file: some 20,000 deposits.
+/// The maximum size of a deposit file, enough for about 20,000 deposits.
 const MAX_BYTES: usize = 16 << 20;
 
 pub(crate) fn run(command: Rehearsal) -> anyhow::Result<ExitCode> {
@@ -57,7 +57,7 @@ pub(crate) fn run(command: Rehearsal) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// The command that pays a deposit file on the chain with which the node in `data` runs.
+/// Returns the command that submits a deposit file to the rehearsal chain used by the node in `data`.
 pub(super) fn payment(file: &str, data: &Path) -> String {
     let chain = settings::first_beacon_node(data).and_then(|url| url.socket_addrs(|| None).ok());
     // The chain prints addresses of IPv4, and `localhost` may have another one first.
@@ -65,7 +65,7 @@ pub(super) fn payment(file: &str, data: &Path) -> String {
     format!("phalanx rehearsal deposit {file}{}", chain.map(text::address_flag).unwrap_or_default())
 }
 
-/// Tells what happens on the chain, until a signal ends it.
+/// Runs the rehearsal chain and prints its events, until a signal stops it.
 async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<ExitCode> {
     let stop = CancellationToken::new();
     tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
@@ -91,7 +91,7 @@ async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<Ex
     Ok(ExitCode::SUCCESS)
 }
 
-/// A deposit in the launchpad's file, whose hex has no `0x`.
+/// A deposit in the launchpad's file format, whose hex strings have no `0x` prefix.
 #[derive(Deserialize)]
 struct Entry {
     pubkey: String,
@@ -103,7 +103,7 @@ struct Entry {
 }
 
 impl Entry {
-    /// Checks what the launchpad and the deposit contract would. The chain checks the signature.
+    /// Parses the deposit, with the checks that the launchpad and the deposit contract would do. The chain verifies the signature.
     fn deposit(&self) -> anyhow::Result<DepositData> {
         fn hex<T: std::str::FromStr>(field: &str, digits: &str) -> anyhow::Result<T> {
             digits.parse().ok().with_context(|| format!("invalid {field}"))

@@ -1,4 +1,4 @@
-//! `phalanx relay`.
+//! `phalanx relay`: runs a libp2p relay for nodes that cannot reach each other directly.
 
 use std::process::ExitCode;
 
@@ -12,7 +12,7 @@ use crate::command::run::external_addresses;
 use crate::environment::{runtime, start_log};
 use crate::signals::StopSignals;
 
-/// Relays until it is stopped.
+/// Runs a relay until it is stopped.
 pub(crate) fn run(arguments: Relay) -> anyhow::Result<ExitCode> {
     start_log(&arguments.log)?;
     super::version::log();

@@ -16,16 +16,16 @@ use self::causes::Causes;
 use crate::arguments::Replay;
 use crate::terminal;
 
-/// How many lost blocks are shown. `phalanx report --json` has all.
+/// The maximum number of lost blocks shown. `phalanx report --json` lists all of them.
 const SHOWN_BLOCKS: usize = 10;
 
-/// What to show.
+/// Selects which parts of a recording are shown.
 struct Filter {
     duty: Option<Duty>,
     missed: bool,
 }
 
-/// Steps through recordings.
+/// Replays recordings step by step.
 pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     let filter = Filter { duty: arguments.duty.as_deref().map(duty).transpose()?, missed: arguments.missed };
     let path = arguments.path.clone().unwrap_or_else(|| arguments.node.data().path(store::names::RECORD));
@@ -80,7 +80,7 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The steps of the latest lost blocks. The history keeps them for a year, and a recording only for hours.
+/// Describes the steps of the most recently lost blocks. The history keeps them for a year, whereas a recording only covers hours.
 fn lost_blocks(history: &std::path::Path) -> Vec<String> {
     let read = earnings::Reader::open(history, store::clock::unix_now())
         .and_then(|reader| reader.steps_of_lost_blocks());
@@ -96,7 +96,7 @@ fn lost_blocks(history: &std::path::Path) -> Vec<String> {
         .collect()
 }
 
-/// Reads `SLOT/KIND`.
+/// Parses a duty in the form `SLOT/KIND`.
 fn duty(text: &str) -> anyhow::Result<Duty> {
     let (slot, kind) = text.split_once('/').unwrap_or((text, ""));
     let kinds: Vec<&str> = DutyKind::ALL.iter().map(|kind| kind.name()).collect();
@@ -141,7 +141,7 @@ fn show(step: &Step<'_>, filter: &Filter) -> anyhow::Result<()> {
     lines.iter().try_for_each(|line| terminal::say(&format!("{:18}► {line}", "")))
 }
 
-/// Whether a line names the duty.
+/// Returns true if an output line mentions the duty.
 fn concerns(line: &str, duty: Duty) -> bool {
     let name = duty.to_string();
     line.match_indices(&name).any(|(at, _)| {
@@ -151,7 +151,7 @@ fn concerns(line: &str, duty: Duty) -> bool {
     })
 }
 
-/// Slot, and seconds into it.
+/// Formats a step's time as its slot and the seconds into that slot.
 fn time(step: &Step<'_>) -> String {
     let slot = step.spec.slot_at_ns(step.at.0);
     let into_ms = (step.at.0 - step.spec.slot_start_ns(slot)) / 1_000_000;
@@ -176,12 +176,12 @@ fn peers(peers: &[PeerIndex]) -> String {
     if numbers.is_empty() { "none".to_owned() } else { format!("peers {}", numbers.join(", ")) }
 }
 
-/// What the ledger said, to put behind a reason.
+/// Formats the ledger's rejection, if any, as a suffix for the reason.
 fn said_by_ledger(rejection: Option<&slashing::Rejection>) -> String {
     rejection.map(|rejection| format!(" ({}: {rejection})", rejection.code())).unwrap_or_default()
 }
 
-/// Describes an output of the engine in one line. None for outputs that explain no duty.
+/// Describes an engine output in one line. Returns `None` for outputs that do not help to explain a duty.
 fn line(output: &Output, is_fast: bool) -> Option<String> {
     Some(match output {
         Output::Resolve(epoch) => format!("request duties for epoch {epoch}"),
@@ -264,7 +264,7 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
     })
 }
 
-/// The sentences on a split or the exposure, if the review of the beacon nodes among these outputs has changed them.
+/// Describes any change that these outputs report in a split among the beacon nodes, or in the cluster's exposure to one client's bug.
 fn review(outputs: &[Output]) -> Vec<String> {
     let mut overview = None;
     let mut lines = Vec::new();

@@ -14,7 +14,7 @@ use store::names;
 
 use crate::arguments::{self, ReportTable};
 
-/// The most rows of a list in the text, except for days. JSON and CSV have all.
+/// The maximum number of rows per list in the text report, except for the list of days. JSON and CSV include all rows.
 const ROWS: usize = 20;
 
 pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
@@ -226,7 +226,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     lines
 }
 
-/// Appends each section that has lines, after an empty line.
+/// Appends each non-empty section, preceded by a blank line.
 fn append_sections(lines: &mut Vec<String>, sections: impl IntoIterator<Item = Vec<String>>) {
     for section in sections.into_iter().filter(|section| !section.is_empty()) {
         lines.push(String::new());
@@ -234,7 +234,7 @@ fn append_sections(lines: &mut Vec<String>, sections: impl IntoIterator<Item = V
     }
 }
 
-/// What the chain shows of the blocks' fees, and a line for each block that has not paid them.
+/// Summarizes the blocks' fee payments as seen on chain, with a line for each block that did not pay.
 fn fees(report: &Report) -> Vec<String> {
     let checked: BTreeSet<u64> = report.fees.iter().map(|fee| fee.slot).collect();
     let unchecked = report.proposals.iter().filter(|it| !it.is_missed && !checked.contains(&it.slot)).count();
@@ -272,7 +272,7 @@ fn fees(report: &Report) -> Vec<String> {
     lines
 }
 
-/// The way of each missed block that this node has seen.
+/// Describes the steps that each missed block went through, as seen by this node.
 fn missed_blocks(report: &Report) -> Vec<String> {
     let missed = report.proposals.iter().filter(|it| it.is_missed).filter_map(|it| it.steps.as_ref());
     missed
@@ -281,7 +281,7 @@ fn missed_blocks(report: &Report) -> Vec<String> {
         .collect()
 }
 
-/// What the chain has taken from each builder's stake for the fee recipient, the largest sum first.
+/// Lists the bids that the chain paid to the fee recipient from each builder's stake, largest sum first.
 fn bids_from_stake(report: &Report) -> Vec<String> {
     let mut by_builder: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for fee in &report.fees {
@@ -327,7 +327,7 @@ fn promises(report: &Report) -> Vec<String> {
     table("Builder|Promises|Broken|Unknown|Promised|Paid", 1, rows.collect(), Some("fees"))
 }
 
-/// What the sums lack.
+/// Describes the data that is missing from the report's totals.
 fn missing_parts(report: &Report) -> Vec<String> {
     let late = report.history_begins.map(|time| {
         format!(
@@ -345,7 +345,7 @@ fn missing_parts(report: &Report) -> Vec<String> {
     late.into_iter().chain(gaps).collect()
 }
 
-/// The losses by their causes, the largest first, and what their reasons mean.
+/// Lists the losses by cause, largest first, and explains their reasons.
 fn losses(report: &Report) -> Vec<String> {
     let mut causes = by_cause(&report.losses, &report.operators);
     causes.sort_by_key(|cause| std::cmp::Reverse(cause.lost_gwei));
@@ -370,8 +370,8 @@ fn sums(name: &str, totals: &Totals) -> Vec<String> {
         .collect()
 }
 
-/// Rows under their heads, with the first `left` columns aligned to the left. With the name of a table of CSV, or an empty one if
-/// only JSON has them, long lists are cut.
+/// Formats a table under the `|`-separated `heads`, with the first `left` columns left-aligned. If `whole_in` is set, long lists are
+/// truncated, with a pointer to the CSV table of that name, or to the JSON if the name is empty.
 fn table(heads: &str, left: usize, mut rows: Vec<Vec<String>>, whole_in: Option<&str>) -> Vec<String> {
     if rows.is_empty() {
         return Vec::new();
@@ -405,7 +405,7 @@ fn eth(gwei: i64) -> String {
     eth_cut(gwei, 6)
 }
 
-/// It is rounded down, so that only a perfect result reads 100 %.
+/// Formats a fraction as a percentage, rounded down so that only a perfect result shows as 100%.
 fn percent(share: Option<f64>) -> String {
     share.map_or("-".to_owned(), |share| format!("{}%", (share * 100.0 + 1e-9).floor() / 100.0))
 }

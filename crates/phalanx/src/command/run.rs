@@ -1,4 +1,4 @@
-//! `phalanx run`: runs a node, and restarts the program if the node asks for it.
+//! `phalanx run`: runs a node, and restarts the program when the node requests it.
 
 mod greeting;
 
@@ -24,11 +24,12 @@ use crate::settings::Settings;
 use crate::signals::{self, StopSignals};
 use crate::{passphrase, terminal};
 
-/// Tells a restarted process which lock has verified wallets. The execution node may be offline at that moment.
+/// The environment variable that passes a restarted process the hash of the lock whose wallets are already verified. The execution node may
+/// be offline during the restart.
 const VERIFIED_LOCK: &str = "PHALANX_JUDGED_LOCK";
 
-/// Tells a restarted process not to trust the ledger. The operator's confirmation was about the ledger at the start: if the clock
-/// has jumped, the machine and its disk may have been reset to an earlier snapshot.
+/// The environment variable that stops a restarted process from trusting the ledger. The operator's confirmation applied to the ledger at
+/// startup. If the clock has jumped, the machine and its disk may have been reset to an earlier snapshot.
 const CLOCK_JUMPED: &str = "_PHALANX_CLOCK_JUMPED";
 
 /// Runs a node until it is stopped.
@@ -108,13 +109,12 @@ pub(crate) fn confined() -> anyhow::Result<()> {
     Ok(ended?)
 }
 
-/// Replaces this process by a new run of the same command, which goes on where this one ends. Returns only if that fails.
+/// Replaces this process with a new run of the same command, which continues where this one left off. Returns only on failure.
 pub(super) fn start_again(program: PathBuf) -> anyhow::Error {
     restart(program, None, None)
 }
 
-/// Replaces this process by a new run of the same command. Returns only if that fails; then a supervisor has to
-/// restart the node.
+/// Replaces this process with a new run of the same command. Returns only on failure, in which case a supervisor has to restart the node.
 fn restart(
     program: PathBuf,
     reason: Option<node::RestartReason>,
@@ -129,7 +129,7 @@ fn restart(
     replace_process(Path::new("/proc/self/exe"), &program, reason, verified)
 }
 
-/// Runs the same command in this process, with the program in `file`. Returns only if that fails.
+/// Executes the program in `file` in place of this process, with the same command. Returns only on failure.
 fn replace_process(
     file: &Path,
     name: &Path,
@@ -167,7 +167,7 @@ pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth
     Ok(Some(lock.lock_hash))
 }
 
-/// The configuration of a node with these arguments.
+/// Builds a node's configuration from these arguments.
 pub(super) fn config(
     arguments: &Run,
     log_counters: telemetry::logging::Counters,
@@ -176,7 +176,7 @@ pub(super) fn config(
     Ok(node::Config { validator_keys_passphrase: arguments.signing.passphrase()?, ..config })
 }
 
-/// The same for a node that has no keystores yet. It reads no file, so each of its errors is a wrong setting.
+/// Builds the configuration of a node that has no keystores yet. It reads no files, so every error indicates a wrong setting.
 pub(super) fn config_without_passphrase(
     arguments: &Run,
     log_counters: telemetry::logging::Counters,
@@ -253,7 +253,8 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
     })
 }
 
-/// Warns at the start, because no operator watches when the keystores are sent.
+/// Returns the keymanager API that receives the new keystores at a key rotation. Warns about problems at startup, because no operator is
+/// watching when the keystores are sent.
 fn switch_keymanager(arguments: &Run) -> Option<node::SwitchKeyManager> {
     let Secret(address) = arguments.switch_keymanager_address.clone()?;
     let token_file = arguments.switch_keymanager_token_file.clone();
@@ -273,7 +274,7 @@ fn switch_keymanager(arguments: &Run) -> Option<node::SwitchKeyManager> {
     Some(node::SwitchKeyManager { address, token_file })
 }
 
-/// Checks what a request to the builders could not say.
+/// Validates `--builder-urls`, and rejects lists and URLs that are too long for a builder request.
 fn own_builders(urls: Vec<Url>) -> anyhow::Result<Vec<cluster::builders::Builder>> {
     let most = cluster::builders::BUILDERS_MAX;
     anyhow::ensure!(
@@ -291,7 +292,7 @@ fn own_builders(urls: Vec<Url>) -> anyhow::Result<Vec<cluster::builders::Builder
     urls.iter().map(builder).collect()
 }
 
-/// Limits the nickname, since peers show it in their logs.
+/// Validates the nickname, which is restricted because peers show it in their logs.
 pub(crate) fn check_nickname(nickname: &str) -> anyhow::Result<()> {
     if nickname.chars().count() > 32 {
         bail!("--nickname: {nickname:?} is longer than 32 characters");
@@ -299,7 +300,7 @@ pub(crate) fn check_nickname(nickname: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The external addresses as given, with the port that the node listens on if they have none.
+/// Returns the configured external addresses. Those without a port get the node's listening port.
 pub(crate) fn external_addresses(
     listen: &[SocketAddr],
     ip: Option<IpAddr>,

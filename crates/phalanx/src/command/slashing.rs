@@ -68,7 +68,7 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Declares that a ledger begins where Charon has signed until now.
+/// Marks the data directory as previously run by Charon, so that the new ledger starts after anything that Charon has signed.
 fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
     let lock = file.lock()?;
     if let Some(trace) = ledger_setup::trace_of_phalanx(&file.data())? {
@@ -166,7 +166,8 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The highest target that the history has for the validators' own keys. A validator client of a cluster names key shares instead.
+/// Returns the highest target epoch that the history has for the validators' whole keys. A cluster's validator client lists key shares
+/// instead.
 fn last_target_of_whole_keys(history: &Interchange, lock: &Lock) -> Option<Epoch> {
     let ours: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
     history.last_target(|key| ours.contains(key))
@@ -177,10 +178,11 @@ fn known_spec(lock: &Lock, data: &DataDirectory) -> anyhow::Result<Option<eth::S
     Ok(ChainFile::of(data).known(lock.definition.fork_version)?.map(|KnownChain { spec, .. }| spec))
 }
 
-/// Epochs by which an imported history may lie ahead. That of new key shares begins some epochs ahead, at their handover.
+/// How many epochs into the future an imported history may reach. The history of new key shares starts some epochs ahead, at their
+/// handover.
 const EPOCHS_AHEAD: u64 = 64;
 
-/// Refuses a history that lies far in the future, if the chain's time is known. An import cannot be taken back.
+/// Rejects a history that lies far in the future, if the chain's time is known. An import cannot be undone.
 fn require_past(history: &Interchange, lock: &Lock, data: &DataDirectory) -> anyhow::Result<()> {
     let Some(spec) = known_spec(lock, data)? else { return Ok(()) };
     let present = EpochClock::of(&spec).current_epoch();
@@ -204,8 +206,8 @@ fn require_past(history: &Interchange, lock: &Lock, data: &DataDirectory) -> any
     Ok(())
 }
 
-/// The network of the ledger, if there is one, or of the lock. For an unknown network, the one that the history
-/// names.
+/// Returns the genesis validators root of the ledger if it exists, or else of the lock's network. For an unknown network, uses the root in
+/// the history.
 fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Result<Root> {
     if exists(&file.ledger())? {
         return Ok(open(file)?.genesis_validators_root());
@@ -224,8 +226,8 @@ fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Resu
     Ok(root)
 }
 
-/// Completes the history with its network and the validators that have never signed. Empty lists do not prove that,
-/// so the operator has to confirm it.
+/// Completes the history with its network and the validators that have never signed. Empty lists do not prove that a validator never
+/// signed, so the operator has to confirm it.
 fn complete(
     arguments: &SlashingImport,
     owner: &Owner,
@@ -257,7 +259,7 @@ fn complete(
     Ok(history)
 }
 
-/// Replaces share keys by group keys: a validator client of a cluster exports its history by share keys.
+/// Replaces share keys with group keys, because a cluster's validator client exports its history under share keys.
 fn by_group_key(mut history: Interchange, lock: &Lock) -> Interchange {
     let shares = lock.validators.iter();
     let groups: BTreeMap<_, _> = shares
@@ -356,7 +358,7 @@ fn as_json(ledger: &LedgerContents, validators: &[(GroupKey, Watermark)]) -> Str
     )
 }
 
-/// Reads the ledger, also beside its running node.
+/// Reads the ledger, even while its node is running.
 fn read(file: &NodeFiles, detail: Detail) -> anyhow::Result<LedgerContents> {
     Ok(runtime()?.block_on(ledger_control::read(&file.ledger(), detail))?)
 }

@@ -1,4 +1,4 @@
-//! `phalanx status`.
+//! `phalanx status`: shows the health of a running node and its cluster.
 
 mod details;
 mod summary;
@@ -18,7 +18,7 @@ use crate::command::changes::before_first_epoch;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Prints the state of a running node. The exit code is 0 if the node can do its duties, and no stop lies ahead of it.
+/// Prints the status of a running node. The exit code is 0 if the node can perform its duties and is not due to stop.
 pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     if let Some(slot) = arguments.dismiss {
         return dismiss(&arguments.node, eth::Slot(slot));
@@ -26,7 +26,7 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
 
     let address = arguments.running.monitoring_address;
     let known_cause = why_no_status(&arguments.node);
-    // An intruder in the node may have written its answer.
+    // An intruder in the node may have crafted its response.
     sandbox::confine_if_supported(|_| None).context("failed to start the sandbox for this command")?;
     let runtime = runtime()?;
     let json: serde_json::Value = match runtime.block_on(setup::monitoring::fetch_status(address)) {
@@ -57,7 +57,7 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// Ends the failures of a slot. The node need not run.
+/// Dismisses the failures recorded for a slot. The node does not need to be running.
 fn dismiss(node: &NodeFiles, slot: eth::Slot) -> anyhow::Result<ExitCode> {
     node.lock()?;
     let data = node.data();
@@ -76,7 +76,7 @@ fn dismiss(node: &NodeFiles, slot: eth::Slot) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Explains why the node has no status, if its files show that it has left its cluster or has not begun yet.
+/// Explains why the node has no status, if its files show that it has left its cluster or has not started yet.
 fn why_no_status(node: &NodeFiles) -> Option<String> {
     let node_state = node.data().node_state();
     if node_state.has_left_any() && node_state.has_left(node.lock().ok()?.lock_hash) {
@@ -85,7 +85,7 @@ fn why_no_status(node: &NodeFiles) -> Option<String> {
     before_first_epoch(node)
 }
 
-/// Prints the state of a node whose key shares have not begun.
+/// Prints the status of a node whose key shares have not taken effect yet.
 fn waiting(title: &str, as_json: bool) -> anyhow::Result<ExitCode> {
     let verdict =
         serde_json::json!({ "level": "poor", "state": "starting", "title": title, "is_working": false });
@@ -96,7 +96,7 @@ fn waiting(title: &str, as_json: bool) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::FAILURE)
 }
 
-/// A node that listens on all addresses is also reached on loopback.
+/// Returns the dashboard's URL. Uses loopback if the node listens on all addresses.
 fn dashboard_url(mut address: SocketAddr) -> String {
     if address.ip().is_unspecified() {
         address.set_ip(Ipv4Addr::LOCALHOST.into());

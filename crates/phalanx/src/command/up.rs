@@ -5,7 +5,7 @@
 //!   DATA_DIR/.phalanx.setup/                              DATA_DIR/
 //! ```
 //!
-//! Where a node is follows from its files alone, so the same command goes on after every stop.
+//! A node's stage is derived from its files alone, so rerunning the command resumes after any interruption.
 
 mod addresses;
 mod configuration;
@@ -37,7 +37,7 @@ use crate::errors::wrong_usage;
 use crate::settings::Settings;
 use crate::signals;
 
-/// Sets the node up, unless that is done, and runs it.
+/// Sets up the node if necessary, and runs it.
 pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitCode> {
     let place = Place::new(&arguments.run.node.data_dir)?;
     flags::require_usable(&arguments.run).map_err(|error| wrong_usage(crate::errors::explain(&error)))?;

@@ -32,7 +32,7 @@ async fn a_peer_at_an_unknown_address_connects_while_silent_strangers_have_all_p
     assert_eq!(node.metric("p2p_dropped_handshakes_total", ""), 17.0);
 }
 
-/// Limits under which no stalled message and no unanswered ping ends anything.
+/// Extends the timeouts in `limits`, so that no stalled message or missed ping times out during a test.
 fn with_long_timeouts(limits: Limits) -> Limits {
     let hour = Duration::from_secs(3_600);
     Limits { receive_deadline: hour, ping_timeout: hour, ..limits }

@@ -202,7 +202,7 @@ async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again_after_a_del
     let (mut stream, sent) = (peer.speak("consensus", Some("2.0.0")).await, phalanx::encode_message(&skip()));
     node.host.send_message(To::All, &skip(), later());
     assert_eq!(next_frame(&mut stream).await.as_ref(), Some(&sent));
-    // The pause keeps the messages for the next session of a peer that is stopping. The statuses below must not shorten it.
+    // The backoff preserves the messages for the next session of a peer that is shutting down. The statuses sent below must not shorten it.
     let backoff_end = Instant::now() + Duration::from_millis(500);
     drop(stream);
     let statuses = async {

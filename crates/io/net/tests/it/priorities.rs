@@ -1,4 +1,4 @@
-//! The exchange of priorities: between hosts, with Charon's former name of the protocol, and under a flood.
+//! Tests the priority exchange: between hosts, under Charon's old protocol name, and during a flood.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -82,7 +82,7 @@ impl RawPeer {
         RawPeer { opens, theirs, unwanted: Vec::new(), closed: Some(closed) }
     }
 
-    /// Opens a stream and claims a protocol, without waiting for the answer.
+    /// Opens a stream and proposes a protocol, without waiting for the response.
     pub(crate) async fn open(&self, protocol: &str) -> SubstreamBox {
         let mut stream = self.open_bare().await.expect("the connection is open");
         for line in ["/multistream/1.0.0", protocol] {
@@ -139,7 +139,7 @@ impl RawPeer {
         }
     }
 
-    /// Answers the offer of a shared stream for `consensus` or `partials`. It takes that version, or none as Charon does.
+    /// Negotiates an incoming shared stream for `consensus` or `partials`. Accepts `version`, or rejects every version as Charon does.
     pub(crate) async fn speak(&mut self, topic: &str, version: Option<&str>) -> SubstreamBox {
         let newest = format!("/phalanx/{topic}/2.0.0");
         let (mut stream, offer) = self.offered(&newest).await;

@@ -1,4 +1,4 @@
-//! A host asks a peer for its information a second time, and again after each kind of failure.
+//! Tests that a host requests a peer's info a second time, and retries after each kind of failure.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ async fn read_request(stream: &mut SubstreamBox) -> PeerInfo {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_is_queried_a_second_time_and_again_after_each_kind_of_failure() {
-    // A raw peer answers no ping, and a busy machine must not turn a success into a failure.
+    // A raw peer does not respond to pings, and a busy machine must not turn a success into a failure.
     let limits = Limits {
         peer_info_interval: Duration::from_millis(20),
         send_deadline: Duration::from_secs(60),

@@ -209,7 +209,7 @@ async fn a_relay_that_returns_is_used_again() {
     exchange(&mut nodes, 100).await;
 }
 
-/// Answers all requests at a new address with this text, and then with zeros without end if it is `endless`.
+/// Starts a server that responds to every request with `text`, followed by an infinite stream of zeros if `endless` is set.
 async fn web_server(text: String, endless: bool) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound");

@@ -40,7 +40,7 @@ async fn open(config: HostConfig) -> (Host, mpsc::Receiver<Query>) {
     Host::start_with(config, LIMITS).await.expect("the lane opens")
 }
 
-/// A host that answers with the index of who asks, and the question.
+/// Starts a host that responds to each query with the sender's index, followed by the query's bytes.
 async fn echo(config: HostConfig) -> Host {
     let (host, mut queries) = open(config).await;
     tokio::spawn(async move {
@@ -77,7 +77,7 @@ async fn byte(stream: &mut SubstreamBox) -> u8 {
     byte[0]
 }
 
-/// Opens a stream of subprotocols with this header. Returns it with the host's answer.
+/// Opens a subprotocol stream with this header. Returns the stream and the host's response byte.
 async fn enter(peer: &RawPeer, header: &[u8]) -> (SubstreamBox, u8) {
     let mut stream = peer.open(SUBPROTOCOLS).await;
     stream.write_all(header).await.expect("the connection is open");

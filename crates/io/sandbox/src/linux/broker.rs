@@ -33,7 +33,7 @@ const WRITING: OFlags = APPENDING.union(OFlags::RDWR).union(OFlags::EXCL).union(
 /// The permission bits that a confined process may set. The execute bits are left out, so the process cannot create a program.
 const FILE_MODES: u32 = 0o666;
 
-/// The most requests that are carried out at once.
+/// The maximum number of worker threads, and so of concurrent requests.
 const MOST_THREADS: usize = 64;
 
 /// Serves the file requests of a confined process until the process ends or the socket fails.
@@ -63,7 +63,7 @@ struct Workers<'a> {
 }
 
 impl Workers<'_> {
-    /// Answers requests on this thread until the confined process closes the socket.
+    /// Serves requests on this thread until the confined process closes the socket.
     fn work<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) {
         let mut buffer = vec![0; message::MAX_BYTES];
         while let Ok((request, [response_to, file])) = message::receive(self.socket, &mut buffer) {
@@ -105,8 +105,8 @@ impl Workers<'_> {
     }
 }
 
-/// Sends the result of a request without blocking. Each request has its own `socket` for the answer. If the answer cannot be sent, the
-/// confined process sees that the socket is closed. Other requests are not affected.
+/// Sends the result of a request without blocking. Each request has its own response `socket`. If sending fails, the confined process sees
+/// that socket close, and other requests are not affected.
 fn send_response(socket: &OwnedFd, outcome: Result<Option<OwnedFd>, Errno>) {
     let (code, file) = match outcome {
         Ok(file) => (0, file),

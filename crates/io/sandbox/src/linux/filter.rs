@@ -72,7 +72,7 @@ fn conditional_calls() -> Vec<(c_long, Vec<Condition>)> {
         // The node lists the machine's IP addresses through Netlink.
         (SYS_socket, vec![(0, Eq, AF_NETLINK), (2, Eq, NETLINK_ROUTE)]),
         // Allow `connect` only for addresses up to the size of an IP socket address. For a Unix socket, libraries pass a full
-        // `sockaddr_un`, which is larger. Such a call traps to the handler, and the handler asks the broker. A short Unix address gets
+        // `sockaddr_un`, which is larger. Such a call traps to the handler, which forwards it to the broker. A short Unix address gets
         // through the filter. That is harmless, because all Unix sockets of this process are already connected.
         (SYS_connect, vec![(2, Le, INTERNET_ADDRESS_BYTES)]),
         // Forbid only `FILTER_OPTIONS` at level `SOL_SOCKET`: allow any other level, or any other option.

@@ -35,7 +35,7 @@ static DESCRIPTORS: OnceLock<Descriptors> = OnceLock::new();
 /// A bit set of the system call numbers that were refused.
 static REFUSED: [AtomicU64; 16] = [const { AtomicU64::new(0) }; 16];
 
-/// The beginning of `siginfo_t` for `SIGSYS`.
+/// The leading fields of `siginfo_t` for `SIGSYS`.
 #[repr(C)]
 struct Trap {
     signal: c_int,
@@ -134,7 +134,7 @@ unsafe fn emulate_call(call: c_long, arguments: [usize; 4], mask: &mut u64) -> R
     // SAFETY: the caller guarantees that a descriptor argument is valid.
     let file = |descriptor: usize| Some(unsafe { BorrowedFd::borrow_raw(descriptor as c_int) });
     let is_descriptor = |argument: usize| argument as c_int >= 0;
-    // Asks the broker to carry out an operation on behalf of this confined process.
+    // Forwards an operation to the broker, which performs it on behalf of this confined process.
     let forward = |operation, numbers: [usize; 2], paths, descriptor| {
         call_broker(operation, numbers, paths, descriptor).map(|_| 0)
     };
@@ -217,7 +217,8 @@ fn record_denial(call: c_long) {
     REFUSED[number / 64].fetch_or(1 << (number % 64), Ordering::Relaxed);
 }
 
-/// Opens a file. For read-only access, this process first tries to open the file itself. It asks the broker only if that attempt is denied.
+/// Opens a file. For read-only access, this process first tries to open the file itself, and falls back to the broker only if that is
+/// denied.
 fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
     let Descriptors { working_directory, .. } = DESCRIPTORS.get().ok_or(Errno::ACCESS)?;
     if flags as c_int & MODIFYING_FLAGS == 0 {
@@ -231,7 +232,7 @@ fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
             opened => return opened,
         }
     }
-    // An answer without a descriptor means that this process has reached its limit of open files.
+    // A response without a descriptor means that this process has reached its limit of open files.
     call_broker(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
 }
 
@@ -259,7 +260,7 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     let length = path.len().min(terminated.len() - 1);
     terminated[..length].copy_from_slice(&path[..length]);
     let path = CStr::from_bytes_until_nul(&terminated).map_err(|_| Errno::INVAL)?;
-    // An answer without a descriptor means that this process has reached its limit of open files.
+    // A response without a descriptor means that this process has reached its limit of open files.
     let connected = call_broker(CONNECT, [0, 0], [path, c""], None)?.ok_or(Errno::MFILE)?;
     // `socket` is only a placeholder from `placeholder_socket`. Replace it with the broker's connection, and keep its flags.
     rustix::fs::fcntl_setfl(&connected, rustix::fs::fcntl_getfl(&*socket)?)?;
@@ -284,7 +285,7 @@ fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Err
     }
 }
 
-/// Sends a request to the broker and waits for the answer. Returns the descriptor that the answer carries, if any.
+/// Sends a request to the broker and waits for the response. Returns the descriptor that the response carries, if any.
 fn call_broker(
     operation: u32,
     numbers: [usize; 2],
@@ -292,7 +293,7 @@ fn call_broker(
     file: Option<BorrowedFd<'_>>,
 ) -> Result<Option<OwnedFd>, Errno> {
     let Descriptors { broker, .. } = DESCRIPTORS.get().ok_or(Errno::ACCESS)?;
-    // Each request has its own socket pair for the answer. One end goes to the broker with the request.
+    // Each request has its own socket pair for the response. One end goes to the broker with the request.
     let (our_end, broker_end) =
         rustix::net::socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
     let header = [operation, numbers[0] as u32, numbers[1] as u32].map(u32::to_ne_bytes);
@@ -307,7 +308,7 @@ fn call_broker(
     drop(broker_end);
     let mut buffer = [0; 4];
     let (response, [opened, _]) = message::receive(&our_end, &mut buffer)?;
-    // The answer is an error code of exactly four bytes. Any other length is an I/O error.
+    // The response is an error code of exactly four bytes. Any other length is an I/O error.
     let code_bytes = response.unwrap_or_default().try_into().map_err(|_| Errno::IO)?;
     match i32::from_ne_bytes(code_bytes) {
         0 => Ok(opened),

@@ -2,7 +2,7 @@
 //! `open`, which can come from inside `malloc`.
 //!
 //! A request starts with three 4-byte numbers: the operation and two arguments. A path, a zero byte and a second path follow. A request may
-//! carry a file descriptor. Each request also carries its own socket for the answer, so no request waits for another. An answer is an error
+//! carry a file descriptor. Each request also carries its own response socket, so no request waits for another. A response is an error
 //! number or zero, and may carry a file descriptor.
 
 use std::io::{IoSlice, IoSliceMut};
@@ -17,7 +17,7 @@ use rustix::net::{
 
 /// Opens the request's path. The arguments are the flags and the mode.
 pub(super) const OPEN: u32 = 1;
-/// Deletes the file.
+/// Deletes the file at the request's path.
 pub(super) const DELETE: u32 = 2;
 /// Renames the request's first path to its second path.
 pub(super) const RENAME: u32 = 3;
@@ -27,10 +27,10 @@ pub(super) const MAKE_DIRECTORY: u32 = 4;
 pub(super) const SET_MODE: u32 = 5;
 /// Changes the owner of the attached file, or of the path if no file is attached. The arguments are the user and the group.
 pub(super) const SET_OWNER: u32 = 6;
-/// Connects to the local socket.
+/// Connects to the Unix socket at the request's path.
 pub(super) const CONNECT: u32 = 7;
 
-/// The descriptors of a message, in their order.
+/// The file descriptors attached to a message, in order.
 pub(super) type Descriptors = [Option<OwnedFd>; 2];
 
 /// The size of the longest request: three 4-byte numbers and two paths.

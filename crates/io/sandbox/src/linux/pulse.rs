@@ -18,7 +18,7 @@ pub const PULSE: Duration = Duration::from_secs(1);
 
 /// The process suspends itself after this many missed heartbeats in a row. The heartbeat (the *pulse*) comes from the parent process.
 ///
-/// The code counts timeouts, and not elapsed time. So a long pause of the whole machine counts as only one miss.
+/// The code counts timeouts, not elapsed time, so a long suspension of the whole machine counts as only one miss.
 const MAX_MISSED_PULSES: usize = 3;
 
 /// Returns the signal set that contains only `SIGCONT`.
@@ -41,7 +41,7 @@ pub(super) fn block_pulse_signal() -> io::Result<()> {
     }
 }
 
-/// Sends a heartbeat to tell the child process that its parent is still running.
+/// Sends the child process a heartbeat, which shows that its parent is still running.
 pub fn send_pulse(child: u32) {
     // SAFETY: the call touches no memory.
     unsafe { libc::kill(child.cast_signed(), libc::SIGCONT) };

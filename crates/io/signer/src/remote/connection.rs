@@ -1,4 +1,4 @@
-//! HTTP requests to a remote signer, with limits.
+//! Sends HTTP requests to a remote signer, with limits on concurrency and response size.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -13,34 +13,34 @@ use url::Url;
 
 use super::{RemoteSignerConfig, trust};
 
-/// Longest wait for a connection.
+/// The timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long connections are kept for the next request. Web3Signer closes them after 30 s.
+/// How long idle connections are kept for reuse. Web3Signer closes them after 30 s.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(25);
-/// Most characters kept of an error message.
+/// A signer's error message is truncated to this many characters.
 const MESSAGE_MAX: usize = 256;
 const JSON: &str = "application/json";
 
-/// The way to one signer.
+/// The HTTP clients and concurrency limits for one remote signer.
 #[derive(Debug)]
 pub(super) struct Connection {
     /// The signer's name in errors: its address without credentials.
     pub(super) signer: String,
     config: RemoteSignerConfig,
     http: RwLock<Clients>,
-    /// When the files that `http` was made with were changed last.
+    /// The modification times of the certificate files from which `http` was built.
     files_changed: RwLock<Changes>,
     places: Semaphore,
-    /// Repeated requests have their own places, because stuck requests may fill all others.
+    /// Limits the requests on new connections. Retries need their own semaphore, because stuck requests may exhaust the main one.
     places_for_new: Semaphore,
 }
 
-/// Which connection a request takes.
+/// Whether a request may reuse a pooled connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reuse {
-    /// One that an earlier request has left open, if there is any.
+    /// Reuse a connection that an earlier request left open, if there is one.
     Kept,
-    /// A new one.
+    /// Always open a new connection.
     Never,
 }
 
@@ -52,11 +52,11 @@ struct Clients {
 
 type Changes = Vec<Option<SystemTime>>;
 
-/// An answer.
+/// A remote signer's HTTP response.
 #[derive(Debug)]
 pub(super) struct HttpResponse {
     pub(super) status: StatusCode,
-    /// The body, or its start if it is longer than allowed.
+    /// The body, truncated if it exceeds the size limit.
     body: Vec<u8>,
     max_bytes: usize,
     retry_after: Option<std::time::Duration>,
@@ -80,7 +80,7 @@ impl Connection {
         })
     }
 
-    /// Reads the certificates again if their files have changed. If they cannot be used, the old ones serve on.
+    /// Reloads the certificates if their files have changed. If the new files are unusable, the old certificates stay in use.
     pub(super) fn renew_certificates(&self) {
         let found = changes(&self.config);
         let mut known = self.files_changed.write();
@@ -107,7 +107,7 @@ impl Connection {
         }
     }
 
-    /// Asks for a path below `/api/v1/eth2/`.
+    /// Sends a GET request to a path below `/api/v1/eth2/`.
     pub(super) async fn get(&self, path: &str, max_bytes: usize) -> Result<HttpResponse, SignerError> {
         self.send(self.http(Reuse::Kept).get(self.address(path)), max_bytes, Reuse::Kept).await
     }
@@ -137,7 +137,7 @@ impl Connection {
         let request = request.header(ACCEPT, JSON);
         let again = request.try_clone();
         let mut response = request.send().await;
-        // A signer may close a kept connection just when it is used. Asking for the same signature again is harmless.
+        // A signer may close a pooled connection just as it is reused. Requesting the same signature again is harmless.
         if let (Err(error), Some(again)) = (&response, again)
             && !error.is_connect()
         {
@@ -172,7 +172,7 @@ impl Connection {
 }
 
 impl HttpResponse {
-    /// The whole body, or why it is not there.
+    /// Returns the complete body, or the reason why it is unavailable.
     pub(super) fn body(&self) -> Result<&[u8], String> {
         let is_whole = self.body.len() <= self.max_bytes;
         if is_whole {
@@ -182,7 +182,7 @@ impl HttpResponse {
         }
     }
 
-    /// What the signer says about an error: one printable line.
+    /// Returns the signer's error message as one printable line.
     pub(super) fn message(&self) -> String {
         let text = String::from_utf8_lossy(&self.body);
         let printable = text.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter });
@@ -204,7 +204,7 @@ impl HttpResponse {
     }
 }
 
-/// What makes the requests.
+/// Builds the HTTP clients for a remote signer.
 fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, error_help::Explanation> {
     let has_certificates = files(config).next().is_some();
     let tls = match config.url.scheme() {
@@ -233,13 +233,13 @@ fn changes(config: &RemoteSignerConfig) -> Changes {
     files(config).map(|path| path.metadata().and_then(|file| file.modified()).ok()).collect()
 }
 
-/// The address without user, password and query; and without a path, which may have an access key.
+/// Formats the URL for display. Omits the user, password and query, and also the path, which may contain an access key.
 pub(super) fn shown(url: &Url) -> String {
     let origin = url.origin().ascii_serialization();
     if url.path().trim_matches('/').is_empty() { origin } else { format!("{origin}/…") }
 }
 
-/// Reads until the end, or until there is more than allowed.
+/// Reads the response body, stopping early once it exceeds `max_bytes`.
 async fn read_body(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, reqwest::Error> {
     let mut body = Vec::new();
     while body.len() <= max_bytes

@@ -1,7 +1,7 @@
-//! Finds out whether a remote signer will sign the messages of Gloas.
+//! Probes whether a remote signer supports the messages of the Gloas fork.
 //!
-//! Nothing is signed for this test. Its requests name a key that no signer has, and a signer that understands a request answers that it
-//! lacks the key. A signer may look for the key first, so its answers to real requests count too.
+//! The probe signs nothing. Its requests use a key that no signer holds, so a signer that understands a request responds that the key is
+//! unknown. But a signer may look up the key first, so its responses to real requests are also taken into account.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,49 +21,50 @@ use super::connection::Reuse;
 use super::request::Request;
 use super::{RemoteSigner, SIGNATURE_MAX};
 
-/// The point at infinity, which is no valid public key. No signer can sign for it.
+/// The point at infinity, which is not a valid public key, so no signer can sign for it.
 const NOBODY: PublicKeyBytes = infinity_key();
 
-/// Longest wait for the answer to one request of the test.
+/// The timeout for each probe request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The size of the test's request for a payload. A real payload goes to the signer whole, and its JSON takes twice its bytes.
+/// The size to which the probe pads its payload request. A real payload is sent to the signer in full, and its JSON is twice its binary
+/// size.
 const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
 
-/// After a request of that size has come through, the tests do without the padding for so long.
+/// After the signer accepts a padded request, probes skip the padding for this long.
 const SIZE_COUNTS: Duration = Duration::from_secs(3_600);
 
 /// What is known of a signer's support for Gloas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GloasSupport {
-    /// It understands every kind of message.
+    /// The signer understands every kind of message.
     Complete,
-    /// It refuses the kinds of messages with these names.
+    /// The signer rejects these kinds of messages.
     Lacks(BTreeSet<&'static str>),
-    /// It refuses a request of a payload's size.
+    /// The signer rejects requests as large as an execution payload.
     LimitsSize,
-    /// Its answer shows nothing.
+    /// The signer's response is inconclusive.
     Unknown {
-        /// The HTTP status, if an answer has come in time.
+        /// The HTTP status, if a response arrived in time.
         status: Option<u16>,
     },
 }
 
-/// What a signer has done with earlier messages of Gloas.
+/// The record of how a signer has responded to earlier Gloas requests and probes.
 #[derive(Debug, Default)]
 pub(super) struct Experience {
-    /// What the latest real request of each kind has shown, until the node takes that.
+    /// The outcome of the latest real request of each kind, kept until the node collects it.
     responses: BTreeMap<&'static str, GloasSupport>,
-    /// When a padded request has last come through.
+    /// When the signer last accepted a padded request.
     took_padding_at: Option<Instant>,
-    /// The kinds whose latest real request was signed.
+    /// The message kinds whose latest real request was signed.
     signed: BTreeSet<&'static str>,
     /// Whether the signer has passed the probe, and has not rejected it since.
     passes_probe: bool,
 }
 
 impl Experience {
-    /// Takes the status of the answer to a real request.
+    /// Records the HTTP status of the response to a real signing request.
     pub(super) fn note(&mut self, kind: &'static str, status: u16) {
         let shown = match status {
             200 => GloasSupport::Complete,
@@ -83,7 +84,7 @@ impl Experience {
         self.responses.insert(kind, shown);
     }
 
-    /// Corrects a probe's result: real signatures prove a signer that rejects the probe's key or its made-up messages.
+    /// Corrects a probe's result. Real signatures prove support even if the signer rejects the probe's key or its dummy messages.
     fn weigh(&mut self, probed: GloasSupport) -> GloasSupport {
         let is_rejected = matches!(
             probed,
@@ -106,18 +107,18 @@ impl Experience {
 }
 
 impl RemoteSigner {
-    /// Tests the signer with each kind of message that Gloas brings or changes. `epoch` is the first one of that fork.
+    /// Probes the signer with each kind of message that Gloas adds or changes. `epoch` is the fork's first epoch.
     pub async fn test_gloas(&self, spec: &Spec, epoch: Epoch) -> GloasSupport {
         let tested = self.send_samples(spec, epoch).await;
         self.gloas.lock().weigh(tested)
     }
 
-    /// What the latest real message of each kind has shown since the last call.
+    /// Returns the outcome of the latest real request of each kind since the previous call.
     pub fn take_gloas_responses(&self) -> BTreeMap<&'static str, GloasSupport> {
         std::mem::take(&mut self.gloas.lock().responses)
     }
 
-    /// Sends one request at a time, so that a signer that hangs holds only one of the duties' connections.
+    /// Sends the probe's sample messages one at a time, so that a hanging signer ties up only one of the connections that duties need.
     async fn send_samples(&self, spec: &Spec, epoch: Epoch) -> GloasSupport {
         let messages =
             OrderedMessage::all(samples(spec, epoch).map(|message| (GroupKey(NOBODY), message)), spec);
@@ -142,7 +143,7 @@ impl RemoteSigner {
         self.test_size(payload.to_json()).await
     }
 
-    /// Sends a sample again, with the size of a real request. The padding is white space, which costs neither side any hashing.
+    /// Resends a sample, padded to the size of a real request. The padding is whitespace, so neither side has to hash it.
     async fn test_size(&self, mut json: Vec<u8>) -> GloasSupport {
         if self.gloas.lock().took_padding_at.is_some_and(|time| time.elapsed() < SIZE_COUNTS) {
             return GloasSupport::Complete;
@@ -160,7 +161,7 @@ impl RemoteSigner {
         }
     }
 
-    /// Returns the status of the answer, if one comes in time.
+    /// Sends a signing request for a key that no signer holds. Returns the HTTP status, if a response arrives in time.
     async fn request_for_unknown_key(&self, json: Vec<u8>) -> Option<u16> {
         let path = format!("sign/{NOBODY}");
         let response = timeout(TIMEOUT, self.connection.post(&path, json, SIGNATURE_MAX, Reuse::Kept));
@@ -174,7 +175,7 @@ const fn infinity_key() -> PublicKeyBytes {
     PublicKeyBytes(bytes)
 }
 
-/// The first message is one of every fork. A signer that refuses it objects to the key, and not to Gloas.
+/// Returns the probe's sample messages. The first exists in every fork, so a signer that rejects it objects to the key, not to Gloas.
 fn samples(spec: &Spec, epoch: Epoch) -> [Message; 7] {
     let slot = spec.first_slot(epoch);
     let validator = ValidatorIndex(0);

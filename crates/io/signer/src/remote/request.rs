@@ -1,4 +1,4 @@
-//! The JSON of a signing request: the whole message, from which the signer computes itself what it signs.
+//! The JSON body of a signing request. It contains the whole message, so that the signer can compute the signing root itself.
 
 use cluster::Signed;
 use custody::{Message, OrderedMessage};
@@ -13,7 +13,7 @@ use serde::{Serialize, Serializer};
 /// The body of a signing request.
 #[derive(Serialize)]
 pub(super) struct Request<'a> {
-    /// Deposits, registrations and requests to builders hold on every fork and have none.
+    /// `None` for deposits, registrations and builder requests, which are valid in every fork.
     #[serde(skip_serializing_if = "Option::is_none")]
     fork_info: Option<ForkInfo>,
     #[serde(rename = "signingRoot")]
@@ -43,7 +43,7 @@ enum Content<'a> {
     AggregationSlot {
         aggregation_slot: OfSlot,
     },
-    /// Superseded by the next, which not every signer knows.
+    /// Superseded by `AggregateAndProofV2`, which not every signer supports.
     AggregateAndProof {
         aggregate_and_proof: &'a AggregateAndProof,
     },
@@ -82,7 +82,7 @@ enum Content<'a> {
     },
 }
 
-/// A block, by its header, as the API has it since Bellatrix. Blocks of older forks are not built in.
+/// A block, represented by its header, as the API specifies since Bellatrix. Blocks of older forks are not supported.
 #[derive(Serialize)]
 struct Block<'a> {
     #[serde(serialize_with = "in_capitals")]
@@ -121,7 +121,8 @@ struct SyncCommitteeMessage {
 }
 
 impl<'a> Request<'a> {
-    /// None for what this release cannot ask a remote signer to sign. Deposits and registrations need no `spec`.
+    /// Builds the request for a message, or returns `None` if this release cannot have it signed remotely. Deposits and registrations need
+    /// no `spec`.
     pub(super) fn new(message: &'a OrderedMessage, spec: Option<&Spec>) -> Option<Request<'a>> {
         let (content, domain) = match message.message() {
             Message::Duty(Signed::BuilderRequest(request)) => {
@@ -153,7 +154,7 @@ impl<'a> Request<'a> {
         Some(Request { fork_info, signing_root: message.signing_root(), content })
     }
 
-    /// The same as signers know it that lack the newer type, if there is one.
+    /// Converts an `AggregateAndProofV2` request to the older type, for signers that do not support V2. Returns `None` for other requests.
     pub(super) fn older_form(&self) -> Option<Request<'a>> {
         let Content::AggregateAndProofV2 { aggregate_and_proof: Versioned { data, .. } } = self.content
         else {
@@ -163,7 +164,7 @@ impl<'a> Request<'a> {
         Some(Request { fork_info: self.fork_info, signing_root: self.signing_root, content })
     }
 
-    /// What operators call such messages, if Gloas has brought or changed their type.
+    /// Returns the operator-facing name of this kind of message, if Gloas added or changed its type.
     pub(super) fn gloas_kind(&self) -> Option<&'static str> {
         match &self.content {
             Content::BlockV2 { beacon_block } if beacon_block.version >= Fork::Gloas => Some("blocks"),
@@ -189,7 +190,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// What is signed, with the purpose and the epoch of its domain.
+/// Returns the request content for a message, with the type and epoch of its signing domain.
 fn content<'a>(signed: &'a Signed, spec: &Spec) -> Option<(Content<'a>, DomainType, Epoch)> {
     Some(match signed {
         Signed::Attestation { data, .. } => {
@@ -249,7 +250,7 @@ fn content<'a>(signed: &'a Signed, spec: &Spec) -> Option<(Content<'a>, DomainTy
     })
 }
 
-/// Web3Signer knows forks in capitals only: `FULU`.
+/// Serializes a fork name in upper case, such as `FULU`, the only form that Web3Signer accepts.
 fn in_capitals<S: Serializer>(fork: &Fork, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&fork.name().to_uppercase())
 }

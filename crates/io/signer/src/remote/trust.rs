@@ -1,4 +1,4 @@
-//! TLS with a remote signer: whose certificate is accepted, and which one this node shows.
+//! The TLS configuration for a remote signer: which server certificates are trusted, and which client certificate this node presents.
 
 use std::fs;
 use std::path::Path;
@@ -13,10 +13,10 @@ use rustls::{AlertDescription, CertificateError, ClientConfig};
 
 use super::RemoteSignerConfig;
 
-/// Reads the certificates.
+/// Builds the TLS client configuration from the certificate files.
 ///
 /// # Errors
-/// A file cannot be used: which, and what to do.
+/// Fails if a file is unusable. The error says which one, and how to fix it.
 pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, Explanation> {
     let builder = match &config.certificate_authority {
         Some(path) => https::config_trusting(read_certificates(path)?),
@@ -48,7 +48,7 @@ pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, Ex
     Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, secret)))))
 }
 
-/// Why one side refused the other's certificate, if that caused the error, and what to do.
+/// If `error` was caused by one side rejecting the other's certificate, returns the reason and how to fix it.
 pub(super) fn rejection(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     match https::tls_error(error)? {
         rustls::Error::InvalidCertificate(why) => Some(describe(why)),

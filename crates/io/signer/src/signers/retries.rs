@@ -1,6 +1,6 @@
-//! Gets one signature from one signer, although requests may be lost or fail for a moment.
+//! Retries lost or temporarily failing requests for one signature from one signer.
 //!
-//! [`retry`] has the rule. Only the very same message is repeated, which no slashing rule forbids.
+//! [`retry`] defines the policy. Only the identical message is requested again, which is never slashable.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,43 +15,45 @@ use retry::{Backoff, Priority, RetryPolicy};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-/// Log filters and the JSON log know this module by this name.
+/// The name of this module in log filters and in the JSON log.
 const LOG_TARGET: &str = "signer::signers::pursuit";
 
-/// After this time a request is overdue, unless the signer's last signature took nearly as long. From Gloas on, a block has three seconds.
+/// A request is hedged after this long, unless the signer's last signature took nearly as long. From Gloas on, a block must be ready within
+/// three seconds.
 const HEDGE_AFTER: Duration = Duration::from_millis(500);
 
 const BACKOFF: Backoff = Backoff::between_ms(100, 4_000);
 
-/// A block may be signed until its slot ends, but loses most of its value when attestations are due.
+/// The backoff for blocks. It is short because a block loses most of its value once attestations are due, although it may be signed until
+/// its slot ends.
 const BLOCK_BACKOFF: Backoff = Backoff::between_ms(100, 300);
 
-/// For how long a signer that has failed is asked last.
+/// How long a signer is tried last after a failure.
 pub(super) const REST: Duration = Duration::from_secs(30);
 
-/// A signer, and what its signatures have shown of it.
+/// A signer, together with its health as observed from recent requests.
 pub(super) struct WatchedSigner {
     pub(super) signer: Arc<dyn Signer>,
     pub(super) health: Mutex<Health>,
     retrier: Retrier,
 }
 
-/// Tells that a signature is held up, so that another signer can be asked as well.
+/// Notifications that a signature is delayed, so that another signer can be tried in parallel.
 #[derive(Default)]
 pub(super) struct Delays {
-    /// A request is unanswered.
+    /// Notified when a request's response is overdue.
     pub(super) overdue: Notify,
-    /// A request has failed, and waits for its next try.
+    /// Notified when a request has failed and is waiting to be retried.
     pub(super) failed: Notify,
 }
 
 #[derive(Default)]
 pub(super) struct Health {
-    /// When the signer has last signed a message, or has refused one for good.
+    /// When the signer last signed a message or permanently rejected one.
     last_response_at: Option<Instant>,
-    /// How long its latest signature has taken.
+    /// How long the signer's latest signature took.
     latency: Duration,
-    /// Until when other signers with its key shares are asked first.
+    /// Until this time, other signers with the same key shares are tried first.
     pub(super) rests_until: Option<Instant>,
 }
 
@@ -64,7 +66,7 @@ impl WatchedSigner {
         self.health.lock().rests_until.is_some_and(|end| Instant::now() < end)
     }
 
-    /// Asks for the order's only message until it is signed, a failure is final, or the deadline has come.
+    /// Requests a signature for the order's only message, and retries until it is signed, an error is permanent, or the deadline passes.
     pub(super) async fn sign_with_retries(
         &self,
         order: &SigningOrder,
@@ -127,7 +129,7 @@ impl WatchedSigner {
         }
     }
 
-    /// Ranks the signer last for a while, unless it has answered another message since this one was first asked for.
+    /// Ranks the signer last for a while, unless it has responded to another request since `requested_at`.
     fn note_failure(&self, requested_at: Instant, reason: &str) {
         let mut health = self.health.lock();
         if health.last_response_at >= Some(requested_at) {
@@ -147,7 +149,7 @@ impl WatchedSigner {
     }
 }
 
-/// Whether no further try can help: signing would be unsafe, the signature is wrong, or the request is invalid in itself.
+/// Returns true if retrying cannot help: signing would be unsafe, the signature is wrong, or the request itself is invalid.
 pub(super) fn is_final(error: &SignerError) -> bool {
     error.is_rejection()
         || matches!(
@@ -160,7 +162,8 @@ pub(super) fn is_final(error: &SignerError) -> bool {
         )
 }
 
-/// Whether the failure points to the signer's setup, and no duty is at stake. A command then says so at once.
+/// Returns true for an authorization failure on a deposit, registration or exit. No duty is at stake, so the command reports the error
+/// immediately instead of retrying.
 fn is_for_the_operator(error: &SignerError, message: &Message) -> bool {
     matches!(error, SignerError::Failed { status: 401 | 403, .. })
         && matches!(

@@ -1,4 +1,4 @@
-//! What monitoring is told of the signers' key shares.
+//! Tests what monitoring sees of the signers' key shares.
 
 use cluster::GroupKey;
 use eth::PublicKeyBytes;

@@ -163,7 +163,8 @@ fn a_signature_made_here_is_not_verified_and_vouches_for_no_other() {
     assert_eq!(cluster.table.verify(&[made]), [false]);
 }
 
-/// The table keeps the point of the message that was signed here. All three shares sign that message, so only the root tells them apart.
+/// The table caches the hashed message of a signature created here. All three shares sign that message, so only the signing root
+/// distinguishes the cases.
 #[test]
 fn signatures_of_a_message_signed_here_combine_for_its_root_and_for_no_other() {
     let Cluster { key, secret, shares, table } = cluster();

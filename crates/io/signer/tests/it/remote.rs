@@ -1,4 +1,4 @@
-//! What a remote signer's client makes of its answers.
+//! Tests how the remote signer client interprets responses.
 
 use std::time::{Duration, Instant};
 
@@ -49,7 +49,7 @@ pub(crate) fn reveals(validators: u8, timeout: Duration) -> SigningOrder {
         .expect("harmless")
 }
 
-/// Longer than any answer of a test takes.
+/// A timeout longer than any response in these tests takes.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What becomes of one message when the signer replies so.
@@ -172,7 +172,7 @@ async fn a_signer_that_does_not_listen_is_named() {
     assert_eq!(client(&url, 1).refresh().await, Err(error));
 }
 
-/// As behind a firewall: whoever asks for a connection hears nothing.
+/// The signer acts as if behind a firewall: connection attempts get no response.
 #[tokio::test]
 async fn a_signer_that_cannot_be_reached_is_distinguished_from_one_that_is_slow() {
     let socket = TcpSocket::new_v4().expect("a socket");

@@ -1,4 +1,4 @@
-//! What a remote signer is asked, in the words of the API's definition.
+//! Tests that requests to a remote signer match the API specification.
 
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -54,7 +54,7 @@ pub(crate) fn order(message: Message) -> SigningOrder {
     SigningOrder::permitted(permit, OrderedMessage::all([(key(1), message)], &spec), until)
 }
 
-/// The bodies that a signer gets which answers them with these statuses.
+/// Returns the request bodies received by a signer that responds with these statuses.
 async fn requested(message: impl Into<Message>, statuses: &'static [u16]) -> Vec<Value> {
     let statuses = Mutex::new(statuses.iter());
     let next = move || statuses.lock().expect("no panic").next().copied().expect("no more requests");

@@ -1,4 +1,4 @@
-//! A remote signer that answers as a test says.
+//! A mock remote signer whose responses are scripted by the test.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,7 +24,7 @@ pub(crate) struct Received {
 /// What to do with a request.
 pub(crate) enum Reply {
     Response(String),
-    /// The head of an answer, then a body without end.
+    /// Sends the response headers, followed by an infinite body.
     Endless,
     Silence,
     Close,

@@ -88,7 +88,7 @@ impl Files {
     }
 }
 
-/// Asks a signer for its keys, trusting only this authority.
+/// Requests a signer's key list, trusting only this CA.
 async fn send_request(
     server: &Server,
     trusted: &Identity,
@@ -192,7 +192,7 @@ async fn a_failed_handshake_reloads_the_certificates_for_the_next_request() {
 async fn only_a_certificate_that_is_refused_is_called_so() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("https://{}", listener.local_addr().expect("an address"));
-    // A signer that has no cipher in common with the node: its answer is the alert "handshake failure".
+    // A signer that has no cipher in common with the node responds with the alert "handshake failure".
     let signer = async {
         let (mut stream, _) = listener.accept().await?;
         let mut head = [0; 5];

@@ -1,4 +1,4 @@
-//! One lapse of a remote signer costs no signature, for each kind of message and each kind of lapse.
+//! Tests that a single transient fault of a remote signer loses no signature, for each kind of message and fault.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,11 +22,12 @@ use crate::setting::key;
 
 const SIGNATURE: SignatureBytes = SignatureBytes([9; 96]);
 
-/// The table's columns. No answer can be a slot old, because a signature does not depend on the head.
+/// The injected faults, which are the test table's columns. There is no fault for a stale response, because a signature does not depend on
+/// the head.
 #[derive(Clone, Copy, Debug)]
 enum TransientFault {
     NoResponse,
-    /// The answer begins, and its end does not come before the deadline.
+    /// The response starts, but does not finish before the deadline.
     Late,
     Refused,
     UnknownKey,
@@ -132,7 +133,7 @@ async fn only_signer(sign: impl Fn(&Received) -> Reply + Send + Sync + 'static) 
     (server, Signers::new(vec![Arc::new(signer)]))
 }
 
-/// Whether the message is signed although its first request meets the lapse.
+/// Returns true if the message is signed even though its first request hits the fault.
 async fn is_signed_despite(message: Message, fault: TransientFault) -> bool {
     let has_failed = AtomicBool::new(false);
     let fails_once = move |_: &Received| {

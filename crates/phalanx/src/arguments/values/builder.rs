@@ -1,4 +1,4 @@
-//! A builder of the cluster's list, as an operator writes it: `URL[,key=KEY]…[,trust=ETH]`.
+//! Parses an entry of the cluster's builder list, as an operator writes it: `URL[,key=KEY]…[,trust=ETH]`.
 
 use cluster::builders::Builder;
 use url::{Host, Url};
@@ -11,16 +11,16 @@ const FORM: &str = "write a builder as https://HOST, https://HOST,key=0x… or h
 
 const SEVERAL_ADDRESSES: &str = "this looks like several addresses. Put spaces between builders";
 
-/// A builder that a cluster can list.
+/// A builder given on the command line, validated for the cluster's builder list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NamedBuilder(pub(crate) Builder);
 
-/// The builders of one argument, such as the lines of a file.
+/// The builders given in a single argument, such as the lines of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NamedBuilders(pub(crate) Vec<NamedBuilder>);
 
 impl NamedBuilders {
-    /// Parses builders with whitespace between them. Whitespace beside a comma, or before an amount's unit, separates nothing.
+    /// Parses a whitespace-separated list of builders. Whitespace next to a comma, or before an amount's unit, is not a separator.
     pub(crate) fn parse(text: &str) -> Result<NamedBuilders, String> {
         let mut builders: Vec<String> = Vec::new();
         for word in bare(text.trim_start_matches('\u{feff}')).split_whitespace() {
@@ -79,7 +79,7 @@ impl NamedBuilder {
         Ok(NamedBuilder(builder))
     }
 
-    /// The argument that names this builder.
+    /// Formats this builder as a command line argument.
     pub(crate) fn to_argument(&self) -> String {
         let Builder { url, data, keys, trusted_gwei } = &self.0;
         let keys: String = keys.iter().map(|key| format!(",key={key}")).collect();
@@ -87,7 +87,8 @@ impl NamedBuilder {
     }
 }
 
-/// Why a builder's address is most likely a mistake. A suggestion is refused for it. A setting only gets a warning, so that its node starts.
+/// Returns the reason if a builder's URL is most likely a mistake. A suggestion with such a URL is rejected. A setting only causes a
+/// warning, so that the node still starts.
 pub(crate) fn builder_address_mistake(url: &Url) -> Option<&'static str> {
     if has_several_addresses(url.as_str()) {
         return Some(SEVERAL_ADDRESSES);

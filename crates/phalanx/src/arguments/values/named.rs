@@ -1,4 +1,4 @@
-//! Operators and validators, as a person names them.
+//! Parses the ways in which a person refers to an operator or a validator.
 
 use std::str::FromStr;
 
@@ -8,11 +8,11 @@ use staking::validator_status::Named;
 
 use super::text::bare;
 
-/// An operator: `2`, `anna`, `iron-horse`, or `operator 2 (anna, iron-horse)` as messages show it.
+/// An operator given on the command line: `2`, `anna`, `iron-horse`, or `operator 2 (anna, iron-horse)` as shown in messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operator {
     Number(u8),
-    /// A nickname, or the name of its node, in lower case.
+    /// The operator's nickname or its node's name, in lower case.
     Name(String),
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn validator(text: &str) -> Result<Named, &'static str> {
     index.or_else(key).ok_or("expected a validator index, or a public key (0x and 96 hex digits)")
 }
 
-/// The same for a flag that works without the chain, and so cannot look an index up.
+/// Parses a validator's public key, for a flag that has no access to the chain and so cannot resolve an index.
 pub(crate) fn validator_key(text: &str) -> Result<PublicKeyBytes, &'static str> {
     match validator(text) {
         Ok(Named::Key(key)) => Ok(key.0),
@@ -51,7 +51,7 @@ pub(crate) fn validator_key(text: &str) -> Result<PublicKeyBytes, &'static str> 
     }
 }
 
-/// The same for a flag that cannot look a key up.
+/// Parses a validator's index, for a flag that cannot resolve a public key.
 pub(crate) fn validator_index(text: &str) -> Result<ValidatorIndex, &'static str> {
     match validator(text) {
         Ok(Named::Index(index)) => Ok(index),
@@ -78,7 +78,7 @@ impl FromStr for IndexOrAll {
     }
 }
 
-/// The text without the word that messages put before a number.
+/// Strips any of `words`, and a `#`, from the start of `text`. Messages put such labels before a number.
 fn after<'a>(words: &[&str], text: &'a str) -> &'a str {
     let rest = words.iter().find_map(|word| text.strip_prefix(word)).unwrap_or(text);
     rest.trim_start().trim_start_matches('#')

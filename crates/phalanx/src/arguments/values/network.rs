@@ -1,4 +1,4 @@
-//! The addresses of services, and those to listen on.
+//! Parses service URLs and listen addresses.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -7,11 +7,11 @@ use url::Url;
 
 use super::text::bare;
 
-/// How to write a password in an address.
+/// The help text on how to escape a password in a URL.
 const ESCAPES: &str =
     "In a username or password, encode # as %23, / as %2F, : as %3A, ? as %3F, @ as %40 and % as %25";
 
-/// Parses the address of a service. Its errors repeat nothing of the text, which may have a secret.
+/// Parses a service URL. Errors never quote the input, which may contain a secret.
 pub(crate) fn service(text: &str) -> Result<Url, String> {
     let text = with_scheme(bare(text));
     let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_lowercase());
@@ -31,8 +31,8 @@ pub(crate) fn service(text: &str) -> Result<Url, String> {
     if is_cut(url.fragment()) || is_cut(url.query()) { Err(ESCAPES.to_owned()) } else { Ok(url) }
 }
 
-/// Makes an address of `HOST:PORT`, as other clients take it. With a path or a password it needs its scheme, since a wrong guess
-/// would send a secret unencrypted.
+/// Adds a scheme to a bare `HOST:PORT`, a form that other clients accept. With a path or a password, the scheme must be explicit, because a
+/// wrong guess would send a secret unencrypted.
 pub(crate) fn with_scheme(text: &str) -> Cow<'_, str> {
     let (host, port) = text.trim_end_matches('/').rsplit_once(':').unwrap_or_default();
     let is_host = url::Host::parse(host).is_ok() && !["http", "https"].contains(&host);
@@ -58,7 +58,7 @@ pub(crate) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     short.map_or_else(whole, Ok)
 }
 
-/// Parses an IP address. One of version 6 may have the brackets that it has before a port.
+/// Parses an IP address. An IPv6 address may be enclosed in brackets.
 pub(crate) fn ip_address(text: &str) -> Result<IpAddr, &'static str> {
     let inner = bare(text).strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     let parsed = inner.unwrap_or(bare(text)).parse();

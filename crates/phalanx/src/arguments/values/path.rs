@@ -1,4 +1,4 @@
-//! Paths. One to read is a plain [`PathBuf`].
+//! Path arguments that a command writes to, and home directory expansion. A path that is only read is a plain [`PathBuf`].
 
 use std::ffi::OsString;
 use std::ops::Deref;
@@ -9,12 +9,13 @@ use anyhow::ensure;
 use clap::builder::{PathBufValueParser, TypedValueParser, ValueParser, ValueParserFactory};
 use error_help::Explanation;
 
-/// A file or a directory that a command makes.
+/// The path of a file or directory that a command creates.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PathToWrite(PathBuf);
 
 impl PathToWrite {
-    /// Where a new file goes. In a directory, or without any path, it gets the usual name. `place` says where the command takes a path.
+    /// Returns the path for a new file. If `named` is a directory or `None`, the file is called `usual`. `place` describes how to pass
+    /// another path, for error messages.
     pub(crate) fn new_file(named: Option<&PathToWrite>, usual: &str, place: &str) -> anyhow::Result<PathBuf> {
         let is_directory = |path: &Path| path.is_dir() || path.as_os_str().as_bytes().ends_with(b"/");
         let path = match named {
@@ -59,12 +60,12 @@ impl AsRef<Path> for PathToWrite {
     }
 }
 
-/// What follows the home directory in a path that no shell has expanded.
+/// Returns the rest of a path that starts with an unexpanded `~` or `$HOME`.
 pub(crate) fn below_home(path: &Path) -> Option<&Path> {
     ["~", "$HOME", "${HOME}"].iter().find_map(|home| path.strip_prefix(home).ok())
 }
 
-/// The word with the home directory expanded, unless a file has that very name.
+/// Expands a leading `~` or `$HOME` in an argument, unless a file with that literal name exists.
 pub(crate) fn at_home(word: &OsString) -> OsString {
     if let Some(rest) = below_home(word.as_ref())
         && !Path::new(word).exists()
@@ -75,7 +76,7 @@ pub(crate) fn at_home(word: &OsString) -> OsString {
     word.clone()
 }
 
-/// Joins them, and keeps the slash with which the written path names a directory.
+/// Joins `home` and `rest`, and keeps the trailing slash of `written`, which marks a directory.
 pub(crate) fn whole(home: &Path, rest: &Path, written: &Path) -> PathBuf {
     if written.as_os_str().as_bytes().ends_with(b"/") { home.join(rest).join("") } else { home.join(rest) }
 }

@@ -1,4 +1,4 @@
-//! Amounts, gas limits and durations: a number with a unit.
+//! Parses numbers with units: amounts, gas limits and durations.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -7,29 +7,29 @@ use std::time::Duration;
 
 use super::text::bare;
 
-/// Gas limits that a network can have. Others are in another unit, or mistyped.
+/// The range of plausible gas limits. A value outside it is mistyped or in the wrong unit.
 pub(crate) const GAS_LIMITS: RangeInclusive<u64> = 1_000_000..=10_000_000_000;
 
-/// A thousand years in seconds. A longer time could not be added to that of the clock.
+/// The longest accepted duration, a thousand years in seconds. A longer one could overflow when added to the current time.
 const MAX_SECONDS: f64 = 3.2e10;
 
 const GWEI_PER_ETH: u64 = 1_000_000_000;
 
-/// Each unit with the power of ten that turns it into the smallest one. The first is that of a number without a unit.
+/// Unit names, each with the power of ten that converts it to the smallest unit. The first entry applies to numbers without a unit.
 type Units = [(&'static str, usize)];
 const IN_ETH: &Units = &[("", 9), ("eth", 9), ("ether", 9), ("gwei", 0)];
 const IN_GWEI: &Units = &[("", 0), ("eth", 9), ("ether", 9), ("gwei", 0)];
 const IN_GAS: &Units = &[("", 0), ("gas", 0), ("m", 6), ("million", 6), ("mgas", 6)];
 
-/// An amount in Gwei, for a flag whose plain numbers are ETH.
+/// An amount stored in Gwei, for a flag whose default unit is ETH.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Eth(pub(crate) u64);
 
-/// The amount of a deposit in Gwei, which is whole ETH. The cluster's rules say which amounts can be paid.
+/// A deposit amount stored in Gwei, which must be a whole number of ETH. The cluster's rules decide which amounts are allowed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WholeEth(pub(crate) u64);
 
-/// An amount in Gwei, for a flag whose plain numbers are Gwei.
+/// An amount stored in Gwei, for a flag whose default unit is Gwei.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Gwei(pub(crate) u64);
 
@@ -80,7 +80,8 @@ impl fmt::Display for Gas {
     }
 }
 
-/// The number in the smallest unit, if that needs no rounding. One comma could be a decimal one, so it takes two to group digits.
+/// Parses a quantity into its smallest unit, or returns `None` if that needs rounding. A single comma could be a decimal separator, so
+/// commas only group digits if there are at least two.
 fn exact(text: &str, units: &Units) -> Option<u64> {
     let text = bare(text).to_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));

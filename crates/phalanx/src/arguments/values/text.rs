@@ -1,8 +1,8 @@
-//! What surrounds a value that was pasted, or passed on by a program that is no shell.
+//! Strips spaces and quotes from values that were pasted, or passed by a program other than a shell.
 
 use std::str::FromStr;
 
-/// Removes surrounding spaces, and quotes that no shell has removed.
+/// Removes surrounding spaces, and quotes that were not stripped by a shell.
 pub(crate) fn unquoted(text: &str) -> &str {
     let text = text.trim();
     let between = |quote: char| {
@@ -13,7 +13,7 @@ pub(crate) fn unquoted(text: &str) -> &str {
     between('"').or_else(|| between('\'')).unwrap_or(text)
 }
 
-/// An item of a list without surrounding spaces and quotes.
+/// Removes the spaces and quotes around a list item.
 pub(crate) fn bare(text: &str) -> &str {
     unquoted(text).trim()
 }

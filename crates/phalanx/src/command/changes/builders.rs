@@ -1,4 +1,4 @@
-//! `phalanx suggest builders`: the new list, and what an operator reads before approving it.
+//! `phalanx suggest builders`: creates the new builder list, and the text that an operator reviews before approving it.
 
 use anyhow::ensure;
 use cluster::builders::{Builder, BuilderList};
@@ -6,14 +6,14 @@ use setup::suggestion;
 use store::DataDirectory;
 use store::clock::unix_now;
 
-/// The parts of the approval's screen.
+/// The description, notes and warnings shown to an operator before they approve a new builder list.
 pub(super) struct Review {
     pub(super) lines: Vec<String>,
     pub(super) notes: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
 
-/// A list of these builders that replaces the node's present one.
+/// Creates a list of these builders, with a timestamp that supersedes the node's current list.
 pub(super) fn next_list(data: &DataDirectory, builders: Vec<Builder>) -> BuilderList {
     let after_present = store::builders::read(data).timestamp.saturating_add(1);
     BuilderList { timestamp: unix_now().max(after_present), builders }
@@ -37,7 +37,8 @@ pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result
     Ok(Review { lines, notes, warnings: new.builders.iter().filter_map(suggestion::cost_of_trust).collect() })
 }
 
-/// A bid shows only its key, so the highest trust in a key holds for every builder that has it. The screen would show less.
+/// Requires builders that share a key to have the same trust limit. A bid identifies only its key, so the highest limit would apply to all
+/// of them, and the review screen would understate it.
 fn require_one_trust_for_each_key(list: &BuilderList) -> anyhow::Result<()> {
     for first in &list.builders {
         for second in &list.builders {

@@ -1,5 +1,5 @@
-//! How an operator approves a suggested change. The command verifies the change, shows it, and asks for confirmation. Then the command
-//! signs and stores the approval.
+//! The approval flow for a suggested change. The command verifies the change, shows it, and prompts for confirmation. It then signs and
+//! stores the approval.
 
 mod confirmation;
 pub(super) mod summary;
@@ -38,7 +38,7 @@ use crate::terminal;
 /// with the same digits.
 pub(in crate::command) const SAFE_DIGITS: usize = 32;
 
-/// A change that this node has checked and can carry out. Includes the text to show to the operator.
+/// A change that this node has checked and can execute. Includes the text to show to the operator.
 #[derive(Default)]
 pub(super) struct CheckedChange {
     /// The operators' names, if the running node has reported them.
@@ -50,11 +50,11 @@ pub(super) struct CheckedChange {
     /// Notes on the consequences of the change.
     notes: Vec<String>,
     warnings: Vec<String>,
-    /// Whether the change would let a single party reconstruct the validators' whole keys.
+    /// Whether the change would expose the validators' whole keys, either to a single operator or through old key shares.
     exposes_whole_keys: bool,
     /// The signer for registrations or exits, if the change needs such signatures.
     signer: Option<ShareSigner>,
-    /// The chain on which exits are signed.
+    /// The chain spec for signing exits.
     spec: Option<Spec>,
 }
 
@@ -62,14 +62,14 @@ pub(super) struct CheckedChange {
 pub(in crate::command) struct CheckedSuggestion<'a> {
     pub(super) pending_changes: PendingChanges<'a>,
     pub(super) entry: Entry,
-    /// The suggestion's signed statement, if the suggestion is new and not yet stored.
+    /// The signed suggestion, if it is new and not yet stored.
     pub(super) new: Option<SignedMessage>,
     pub(super) checked: CheckedChange,
 }
 
 impl CheckedSuggestion<'_> {
-    /// Returns the verification number, or `None` if no new operator joins. The operators and the newcomer compare this number. If they all
-    /// see the same number, nobody else has used the invitation.
+    /// Returns the verification code, or `None` if no new operator joins. If the existing operators and the joining operator all see the
+    /// same code, nobody else has used the invitation.
     pub(in crate::command) fn number(&self) -> Option<String> {
         screen::number(&self.pending_changes.lock, &self.entry)
     }
@@ -87,7 +87,7 @@ impl CheckedSuggestion<'_> {
     }
 }
 
-/// The answers that the operator has given on the command line, with `--yes` and `--number`.
+/// The confirmation that the operator gave on the command line, with `--yes` and `--number`.
 #[derive(Clone, Copy, Default)]
 pub(super) struct ConsentFlags<'a> {
     pub(super) yes: bool,
@@ -341,10 +341,10 @@ impl CheckedChange {
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }
 
-    /// Prints the full description of a suggested change. `will_prompt` says whether the user will be asked to confirm it.
+    /// Prints the full description of a suggested change. `will_prompt` is true if a confirmation prompt follows.
     ///
-    /// If the change adds an operator, also prints and returns the verification number. The operators compare this number to detect a
-    /// misused invitation.
+    /// If the change adds an operator, also prints and returns the verification code. The operators compare this code to detect a misused
+    /// invitation.
     pub(super) fn show(
         &self,
         pending_changes: &PendingChanges<'_>,
@@ -360,7 +360,7 @@ impl CheckedChange {
         Ok(number)
     }
 
-    /// Shows the suggestion, asks for confirmation, and stores the approval.
+    /// Shows the suggestion, prompts for confirmation, and stores the approval.
     ///
     /// `new_suggestion` is `Some` if the operator is making the suggestion right now. It holds the signed suggestion, which is not on disk
     /// yet.
@@ -418,8 +418,7 @@ impl CheckedChange {
         // Lock the directory of suggestions, so that the node decides nothing meanwhile.
         let directory_lock = pending_changes.claim()?;
         let now = unix_now();
-        // First add the suggestion and the approval to the *board*, an in-memory list that validates them. Write them to disk only
-        // afterwards.
+        // Add the suggestion and the approval to the in-memory suggestion pool first, which validates them. Only then write them to disk.
         let pool = &mut pending_changes.stored.pool;
         if let Some(suggestion) = &new_suggestion {
             pool.take(suggestion.clone(), now).context("cannot suggest this change")?;
@@ -482,8 +481,7 @@ impl CheckedChange {
             // Any other change needs no signatures of key shares.
             (None, _) => Vec::new(),
         };
-        // If the suggestion asks for exit files, encrypt the signatures with the key of the suggestion's author. Then not even our own node
-        // can read the signatures.
+        // For exit files, encrypt the signatures to the suggestion's author, so that not even our own node can read them.
         let Some(author_key) = content.recipient() else { return Ok(signatures) };
         EnvelopeKey::seal(author_key, &signatures)
             .context("the suggestion contains an invalid encryption key")
@@ -537,8 +535,8 @@ fn require_ready_for_ceremony(
     let share_index = pending_changes.lock.share_index(&pending_changes.key.public_key())?;
     shares.require_all_of(&pending_changes.lock, share_index)?;
     NodePaths::new(&node.data(), signing.validator_keys_dir.as_deref()).require_replaceable()?;
-    // Refuse if `phalanx edit` has already stored an expiry epoch for these key shares in the ledger. Only a running node can be asked. A
-    // stopped node checks this later, when it begins the ceremony.
+    // Refuse if `phalanx edit` has already stored an expiry epoch for these key shares in the ledger. Only a running node can be queried. A
+    // stopped node checks this later, when it starts the ceremony.
     if pending_changes.is_node_running() {
         pending_changes.runtime.block_on(pending_changes.ledger().require_unchanged())?;
     }

@@ -16,7 +16,7 @@ use crate::arguments::{Approve, Approver, Decline};
 use crate::errors::Help;
 use crate::terminal;
 
-/// Shows a suggestion, asks, and approves it.
+/// Shows a suggestion, prompts for confirmation, and approves it.
 pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&approver.node)?;
     let none = match PendingInvitation::unused(&pending_changes.stored) {
@@ -57,7 +57,8 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
     Ok(ExitCode::SUCCESS)
 }
 
-/// Checks the suggestions that wait for this operator. `is_meant` gets every suggestion that the node knows.
+/// Checks and returns the suggestions that await this operator's approval and pass the `is_meant` filter. The filter is called for every
+/// suggestion that the node knows.
 pub(in crate::command) fn waiting<'a>(
     approver: &'a Approver,
     is_meant: &mut dyn FnMut(&Entry) -> bool,
@@ -86,7 +87,7 @@ pub(in crate::command) fn waiting<'a>(
     entries.map(check).collect()
 }
 
-/// Declines a suggestion, also one that this operator has approved.
+/// Declines a suggestion, even if this operator has already approved it.
 pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&arguments.node)?;
     let fits = |pool: &SuggestionPool, entry: &Entry| {
@@ -97,7 +98,7 @@ pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
     say_no(&mut pending_changes, &entry, arguments)
 }
 
-/// Withdraws this operator's own suggestion, or its invitation.
+/// Withdraws this operator's own suggestion or invitation.
 pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&arguments.node)?;
     let chosen = &arguments.chosen;

@@ -1,5 +1,5 @@
-//! The directory with an operator's exit files. The operator may have given them to another user or encrypted them, so a file that is
-//! there is never replaced.
+//! The directory that holds an operator's exit files. An existing file is never replaced, because the operator may have encrypted it or
+//! given it to another user.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -16,10 +16,10 @@ use store::cluster_files;
 
 use crate::errors::Help;
 
-/// The longest file of an exit that is read. An encrypted one has about a kilobyte.
+/// The maximum size of an exit file that is read. An encrypted one is about a kilobyte.
 const MAX_BYTES: usize = 16 << 10;
 
-/// What lies under the name of a validator's exit file.
+/// What was found at the path of a validator's exit file.
 enum Found {
     Nothing,
     Plain(SignedVoluntaryExit),
@@ -32,7 +32,7 @@ pub(super) fn file_name(key: &GroupKey) -> String {
     format!("exit-{key}.json")
 }
 
-/// Those of these validators that have a file. It refuses a file that it can read, and that is no valid exit of its validator.
+/// Returns the validators in `wanted` that have an exit file. Fails if a readable file is not a valid exit for its validator.
 pub(super) fn held(
     directory: &Path,
     wanted: &BTreeSet<GroupKey>,

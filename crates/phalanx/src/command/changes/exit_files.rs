@@ -1,6 +1,6 @@
-//! `phalanx suggest exit-files`: the cluster signs exits ahead of time, and only this operator gets them.
+//! `phalanx suggest exit-files`: the cluster pre-signs exits, and only this operator receives them.
 //!
-//! Where the command stands follows from the node's suggestions and from the directory, so the same command goes on after every stop.
+//! The command derives its progress from the node's suggestions and the output directory, so rerunning it resumes after any interruption.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -29,27 +29,27 @@ use crate::command::exit;
 use crate::errors::Help;
 use crate::terminal;
 
-/// Where the exit files of one cluster stand.
+/// The progress of collecting one cluster's exit files.
 pub(in crate::command) struct Progress<'a> {
     /// How many files the command has just written.
     pub(in crate::command) written: usize,
     pub(in crate::command) next: Next<'a>,
 }
 
-/// What has to happen next.
+/// The next step in collecting a cluster's exit files.
 pub(in crate::command) enum Next<'a> {
-    /// Nothing. The directory has so many files of this cluster, and no other validator can get one now.
+    /// Nothing is left to do. The directory has `held` exit files for this cluster, and no other validator can get one now.
     Nothing { held: usize },
-    /// This operator's earlier suggestion waits for the others, as the text says.
+    /// This operator's earlier suggestion is waiting for the other operators. `text` gives the details.
     Wait { id: Id, text: String },
-    /// This operator approves a new suggestion.
+    /// This operator has to approve a new suggestion.
     Approve(Box<CheckedSuggestion<'a>>),
 }
 
-/// What an operator is told when it has got exit files.
+/// The warning shown to an operator who has received exit files.
 pub(in crate::command) const KEEP_SAFE: &str = "Nothing was broadcast. Anyone with an exit file can exit that validator, so protect it like a private key.";
 
-/// Suggests exit files unless that is done, and waits for them.
+/// Suggests exit files, unless they have already been suggested, and waits for them.
 pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
     let directory = arguments.directory.display();
     loop {
@@ -92,7 +92,7 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
     }
 }
 
-/// Returns when the released signatures make complete exits.
+/// Blocks until the operators have released enough signatures to complete the exits.
 fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyhow::Result<()> {
     let mut tried = None;
     loop {
@@ -112,7 +112,8 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
     }
 }
 
-/// Writes the files of this operator's earlier suggestion if enough others have signed, and drafts a suggestion of those that still lack.
+/// Writes the exit files of this operator's earlier suggestion if enough others have signed, and drafts a suggestion for those still
+/// missing.
 pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Progress<'_>> {
     let flags = &arguments.common;
     let directory = &*arguments.directory;
@@ -174,7 +175,7 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
     Ok(Progress { written, next: Next::Approve(Box::new(proposal)) })
 }
 
-/// The suggestion of exit files that this operator has made on this machine, and has not collected.
+/// Returns the open suggestion for exit files that this operator made on this machine and has not yet collected.
 fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     let is_own = |entry: &&Entry| {
         entry.author == pending_changes.pool().me()
@@ -184,7 +185,8 @@ fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     pending_changes.pool().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
 }
 
-/// The command writes no file of a validator that the operator has not named.
+/// Fails if the `earlier` suggestion covers validators outside `wanted`, so that no file is written for a validator that the operator did
+/// not select.
 fn require_same_request(
     pending_changes: &PendingChanges<'_>,
     earlier: &Entry,
@@ -204,7 +206,7 @@ fn require_same_request(
     Ok(())
 }
 
-/// The complete exits, if enough operators have released right signatures.
+/// Combines the released signatures into complete exits. Returns `None` if too few operators have released valid signatures.
 fn combine(
     pending_changes: &PendingChanges<'_>,
     entry: &Entry,
@@ -260,7 +262,7 @@ fn combine(
     ))
 }
 
-/// Records that this operator has these files. That includes those which an earlier release has written.
+/// Records that this operator holds exit files for these validators, including files written by an earlier release.
 fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, chain: &ChainView) {
     let mut exits = Vec::new();
     for (key, validator) in chain.validators.iter().filter(|(key, _)| held.contains(key)) {
@@ -269,18 +271,19 @@ fn record_held(pending_changes: &PendingChanges<'_>, held: &BTreeSet<GroupKey>, 
     exit::record::note(pending_changes.node, Holder::Operator(pending_changes.key.public_key()), &exits);
 }
 
-/// Tells the others that the suggestion is carried out.
+/// Notifies the other operators that the suggestion is complete.
 fn finish(pending_changes: &mut PendingChanges<'_>, entry: &Entry) -> anyhow::Result<()> {
     let own = pending_changes.stored.held_signatures(entry.id)?;
     let _claim = pending_changes.claim()?;
-    // If the suggestion has ended meanwhile, there is nothing to tell.
+    // If the suggestion has closed in the meantime, there is nothing to send.
     if let Ok(done) = pending_changes.stored.pool.release(entry.id, own, unix_now()) {
         pending_changes.stored.store(&done)?;
     }
     Ok(())
 }
 
-/// A confined node cannot read this key, so an intruder in it gets no exit.
+/// Loads or creates the key that decrypts the exit signatures. A confined node cannot read this key, so an intruder in the node cannot
+/// obtain the exits.
 fn own_key(pending_changes: &PendingChanges<'_>) -> anyhow::Result<EnvelopeKey> {
     let path: PathBuf = pending_changes.node.data().path(names::EXIT_FILES_KEY);
     if !path.exists() {

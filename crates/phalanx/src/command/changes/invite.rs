@@ -1,4 +1,4 @@
-//! `phalanx suggest replace-operator` and `add-operator`: the node serves an invitation, and suggests the newcomer that uses it.
+//! `phalanx suggest replace-operator` and `add-operator`. The node serves an invitation, and suggests adding the operator who uses it.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ use crate::terminal;
 /// How long the node may take to open the invitation.
 const OPENING: Duration = Duration::from_secs(30);
 
-/// Invites a newcomer, in the place of an operator or after the last. The same command goes on with an invitation that waits.
+/// Invites a new operator, either to replace an existing one or as an addition. Rerunning the command resumes a pending invitation.
 pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow::Result<()> {
     let Invited { mut pending_changes, pending, example } = Invited::open(flags, replaces)?;
     let after = example.new_definition(&pending_changes.lock)?;
@@ -54,11 +54,11 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
     terminal::say(&consent::describe_next_steps(&pending_changes, &entry))
 }
 
-/// An invitation that the node serves.
+/// An open invitation for a joining operator, which the node is serving.
 pub(in crate::command) struct Invited<'a> {
     pending_changes: PendingChanges<'a>,
     pending: PendingInvitation,
-    /// The change, with a made-up newcomer.
+    /// The expected change, with a placeholder for the joining operator.
     example: reconfiguration::Content,
 }
 
@@ -119,13 +119,14 @@ impl<'a> Invited<'a> {
         self.pending.line.clone().unwrap_or_default()
     }
 
-    /// Waits until the newcomer has used it, and returns the hash of the suggestion.
+    /// Waits until the joining operator has used the invitation, and returns the hash of the resulting suggestion.
     pub(in crate::command) fn joined(mut self) -> anyhow::Result<String> {
         Ok(joined(&mut self.pending_changes, &self.pending, &self.example)?.id.hex())
     }
 }
 
-/// The invitation for this place that is still of use, if there is one. A node has one invitation at a time.
+/// Returns the pending invitation, if it is still usable. Fails if it is for a different change, because a node has one invitation at a
+/// time.
 fn waiting(
     pending_changes: &PendingChanges<'_>,
     replaces: Option<u8>,
@@ -168,14 +169,15 @@ fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInv
     }
 }
 
-/// Whether the two changes differ only in their newcomers.
+/// Returns true if the two changes differ only in their joining operators.
 fn is_alike(one: &reconfiguration::Content, other: &reconfiguration::Content) -> bool {
     let mut operators = (0..=u8::MAX).map(qbft::PeerIndex);
     std::mem::discriminant(one) == std::mem::discriminant(other)
         && operators.all(|operator| one.removes(operator) == other.removes(operator))
 }
 
-/// Waits until the node has suggested the newcomer. An intruder in the node could name any suggestion, so it has to be like `example`.
+/// Waits until the node has suggested the joining operator. An intruder in the node could report any suggestion, so it must match
+/// `example`.
 fn joined(
     pending_changes: &mut PendingChanges<'_>,
     pending: &PendingInvitation,

@@ -45,10 +45,10 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The verification numbers of the open suggestions with a newcomer. `entries` begin with the oldest.
+/// Computes the verification codes of the open suggestions with a joining operator. `entries` must be sorted oldest first.
 ///
-/// Each number takes a third of a second. `phalanx suggest` invites one newcomer at a time, so only an author's newest such suggestion
-/// gets its number. Otherwise one peer could slow this command down with dozens.
+/// Each code takes a third of a second. `phalanx suggest` invites one operator at a time, so only an author's newest such suggestion gets a
+/// code. Otherwise one peer could slow this command down with dozens.
 fn numbers(lock: &Lock, entries: &[&Entry]) -> BTreeMap<Id, String> {
     let mut newest = BTreeMap::new();
     for entry in entries {

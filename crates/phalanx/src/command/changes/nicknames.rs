@@ -1,12 +1,12 @@
-//! Operators by their nicknames. A person has another number and another key in each cluster, so only a nickname can tell that two
-//! clusters mean the same person.
+//! Looks up operators by nickname. A person has a different operator number and key in each cluster, so only the nickname identifies them
+//! across clusters.
 
 use cluster::OperatorName;
 
-/// The operators of one cluster.
+/// The nicknames of one cluster's operators.
 #[derive(Clone, Debug, Default)]
 pub(in crate::command) struct Nicknames {
-    /// Each operator as the node names it, such as `operator 2 (anna, iron-horse)`.
+    /// The node's label for each operator, such as `operator 2 (anna, iron-horse)`.
     labels: Vec<String>,
 }
 
@@ -19,7 +19,8 @@ impl Nicknames {
         Nicknames::new(status.operators())
     }
 
-    /// A node may take the nickname of another, or one that reads like a number. Such a nickname names nobody.
+    /// Returns the nickname of the operator at `position`. Nodes choose their own nicknames, so one that is duplicated or looks like an
+    /// operator number yields `None`.
     pub(in crate::command) fn at(&self, position: usize) -> Option<&str> {
         let nickname = nickname_in(self.labels.get(position)?)?;
         let is_same = |other: &&str| other.to_lowercase() == nickname.to_lowercase();
@@ -35,7 +36,7 @@ impl Nicknames {
         (0..self.labels.len()).find(|position| self.at(*position) == Some(nickname))
     }
 
-    /// The nickname, or else the number.
+    /// Returns the operator's nickname, falling back to its operator number.
     pub(in crate::command) fn person(&self, position: usize) -> String {
         match self.at(position) {
             Some(nickname) => nickname.to_owned(),
@@ -43,7 +44,7 @@ impl Nicknames {
         }
     }
 
-    /// The text with each operator named as [`Nicknames::person`] does.
+    /// Replaces each operator label in `text` with the name from [`Nicknames::person`].
     pub(in crate::command) fn apply(&self, text: &str) -> String {
         const WORD: &str = "operator ";
         let lower = text.to_ascii_lowercase();

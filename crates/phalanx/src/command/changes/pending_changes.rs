@@ -1,4 +1,4 @@
-//! The suggestions of this operator's node, as its files have them.
+//! Gives commands access to the suggestions stored in the node's files.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -19,22 +19,23 @@ use crate::command::fee_recipient::registrations_in_effect;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// How long a command waits for a suggestion that may be on its way to the node.
+/// How long a command waits for a suggestion that may not have reached the node yet.
 const ARRIVAL: Duration = Duration::from_secs(5);
 
-/// How long a command waits for the nicknames, without which it works too.
+/// The timeout for fetching nicknames from the node. Commands also work without them.
 const NAMES: Duration = Duration::from_secs(3);
 
-/// The pause between two looks at the files.
+/// The interval at which the node's suggestion files are polled.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The fewest digits that name a suggestion: for a person, who then sees it, and for a script.
+/// The minimum number of hex digits in a suggestion ID: for interactive use, where the operator then sees the suggestion, and for scripts.
 const DIGITS: (usize, usize) = (4, 8);
 
 const NOT_RUNNING: &str =
     "Your node is not running, so it cannot send or receive suggestions and approvals. Start the node";
 
-/// What holds by the node's files. Only the running node knows which validators leave.
+/// Reads the builder list and registrations currently in effect from the node's files. Only the running node knows which validators are
+/// exiting.
 fn in_effect(node: &NodeFiles, pool: &SuggestionPool) -> InEffect {
     let mut in_effect = InEffect { builders: store::builders::read(&node.data()), ..InEffect::default() };
 
@@ -49,7 +50,7 @@ fn in_effect(node: &NodeFiles, pool: &SuggestionPool) -> InEffect {
     in_effect
 }
 
-/// A node with its suggestions.
+/// A node's cluster lock and stored suggestions, opened by a command.
 pub(super) struct PendingChanges<'a> {
     pub(super) node: &'a NodeFiles,
     pub(super) lock: Arc<Lock>,
@@ -87,12 +88,12 @@ impl<'a> PendingChanges<'a> {
         self.runtime.block_on(self.ledger().is_node_running())
     }
 
-    /// The operators with their nicknames, which only the running node knows. Empty if it does not answer.
+    /// Fetches the operators' labels with their nicknames, which only the running node knows. Returns an empty list if it does not respond.
     pub(super) fn operators(&self, running: &RunningNode) -> Vec<String> {
         self.operators.get_or_init(|| self.operators_to_contact(running)).clone()
     }
 
-    /// The text with the nicknames that [`PendingChanges::operators`] has learned.
+    /// Adds the nicknames fetched by [`PendingChanges::operators`] to the operators mentioned in `text`.
     pub(super) fn with_nicknames(&self, text: &str) -> String {
         diagnosis::with_nicknames(text, self.operators.get().map_or(&[], Vec::as_slice))
     }
@@ -112,7 +113,7 @@ impl<'a> PendingChanges<'a> {
         status.peers.iter().map_while(|peer| peer.operator.as_deref()).map(terminal::one_line).collect()
     }
 
-    /// The numbers of these operators.
+    /// Resolves operators given by name or number to their operator numbers.
     pub(super) fn numbers<'b>(
         &self,
         named: impl IntoIterator<Item = &'b Operator>,
@@ -121,14 +122,15 @@ impl<'a> PendingChanges<'a> {
         let by_keys = net::peers::names(&self.lock.operators()?, &[]);
         let number = |operator: &Operator| match operator {
             Operator::Number(number) => Ok(*number),
-            // A node may take the nickname of another, which only a person who sees the screen would notice.
+            // A node can claim another's nickname, which only a person reviewing the screen would spot.
             Operator::Name(name) if flags.yes => number_of(name, &by_keys, &[]),
             Operator::Name(name) => number_of(name, &by_keys, &self.operators(&flags.approver.running)),
         };
         let mut numbers = Vec::new();
         for operator in named {
             let number = number(operator)?;
-            // A pasted `operator 2 (anna, iron-horse)` is a list of two. A number that comes twice stays, for the board to refuse.
+            // A pasted `operator 2 (anna, iron-horse)` parses as a list of two. A repeated number is kept, so that the suggestion pool
+            // rejects it.
             if matches!(operator, Operator::Number(_)) || numbers.last() != Some(&number) {
                 numbers.push(number);
             }
@@ -136,7 +138,7 @@ impl<'a> PendingChanges<'a> {
         Ok(numbers)
     }
 
-    /// Why the node takes no part in suggestions now, if so.
+    /// Returns the reason why the node is not currently processing suggestions, or `None` if it is.
     pub(super) fn absence(&self) -> Option<String> {
         if self.is_node_running() {
             return None;
@@ -150,7 +152,7 @@ impl<'a> PendingChanges<'a> {
         }
     }
 
-    /// Refuses to begin or approve anything for a lock whose successor is made.
+    /// Fails if a completed suggestion has already produced the next cluster lock. Nothing may then be suggested or approved for this one.
     pub(super) fn require_current_lock(&self) -> anyhow::Result<()> {
         let is_made =
             |entry: &&Entry| entry.content().changes_lock() && entry.state(unix_now()) == State::Done;
@@ -161,12 +163,12 @@ impl<'a> PendingChanges<'a> {
         )
     }
 
-    /// The same, except for an exit, which the shares of any lock can sign.
+    /// Fails if the next cluster lock already exists, unless `content` is an exit, which the shares of any lock can sign.
     pub(super) fn require_current_lock_for(&self, content: &Content) -> anyhow::Result<()> {
         if content.publishes_exits() { Ok(()) } else { self.require_current_lock() }
     }
 
-    /// Keeps the node from deciding anything, and reads what it has written. An operator may have taken hours to answer.
+    /// Locks the suggestions against decisions by the node, and reloads them. The operator may have spent hours at the prompt.
     pub(super) fn claim(&mut self) -> anyhow::Result<Claim> {
         ensure!(
             self.node.lock()?.lock_hash == self.lock.lock_hash,
@@ -175,7 +177,7 @@ impl<'a> PendingChanges<'a> {
         Ok(self.stored.claim(unix_now())?)
     }
 
-    /// The suggestion that is named, or the only one that `fits` the command. `none` says that none does.
+    /// Returns the suggestion with the given ID, or else the only one that `fits` the command. `none` is the error message if none fits.
     pub(super) fn choose(
         &mut self,
         chosen: &Chosen,
@@ -216,7 +218,8 @@ impl<'a> PendingChanges<'a> {
     }
 }
 
-/// The one operator that has this name from its key, or among the names in its line of the running node.
+/// Returns the number of the only operator called `name`. Matches the names derived from the keys (`by_keys`) and those in the running
+/// node's labels (`lines`).
 fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result<u8> {
     let line = |number: u8| {
         let by_key = || OperatorName::at(number).peer_name(&by_keys[usize::from(number)]).to_string();
@@ -245,7 +248,7 @@ fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result
     )
 }
 
-/// What to tell of a node that has not run with its new key shares yet, such as that of a newcomer.
+/// Returns a message for a node whose new key shares have not taken effect yet, such as a joining operator's node.
 pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String> {
     let shares = node.data().node_state().unused_shares(node.lock().ok()?.lock_hash)?;
     Some(format!(
@@ -254,7 +257,7 @@ pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String>
     ))
 }
 
-/// The digits that name a suggestion. A script has to give more of them.
+/// Validates and normalizes a suggestion ID prefix. Unattended use requires more digits.
 pub(in crate::command) fn prefix(id: &str, is_unattended: bool) -> anyhow::Result<String> {
     let prefix = id.trim().trim_start_matches("0x").to_lowercase();
     let least = if is_unattended { DIGITS.1 } else { DIGITS.0 };

@@ -1,5 +1,5 @@
-//! What an operator reads of a suggestion. All of it is made from numbers, keys and addresses. The only text of its author is the
-//! nickname, which follows the operator's number.
+//! Formats suggestions for the operator. All text is generated from numbers, keys and addresses. The only text that the author controls is
+//! its nickname, which follows the operator number.
 
 use cluster::words::count;
 use cluster::{Lock, OperatorName, shown_address, utc_time};
@@ -11,7 +11,7 @@ use store::clock::unix_now;
 
 use crate::terminal;
 
-/// Who has suggested what, and who has answered. `operators` are their full names, if the node has told them.
+/// Formats a suggestion's header: who suggested what, and who has responded. `operators` holds their full names, if the node reported them.
 pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -> String {
     let name = |operator: PeerIndex| {
         operators
@@ -44,7 +44,7 @@ pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -
     format!("Suggestion {}: {}{}", entry.id, entry.content().title(), rows.collect::<String>())
 }
 
-/// The addresses and builders that a change names. Its title leaves them out.
+/// Returns the addresses and builders in a change, which its title omits.
 pub(super) fn named_values(content: &Content) -> Vec<String> {
     match content {
         Content::Fees { groups, .. } => {
@@ -78,12 +78,12 @@ pub(super) fn named_values(content: &Content) -> Vec<String> {
     }
 }
 
-/// Whether it waits for approvals, or is being carried out.
+/// Returns true if the suggestion is awaiting approvals or being executed.
 pub(super) fn is_open(entry: &Entry) -> bool {
     matches!(entry.state(unix_now()), State::Open | State::Agreed)
 }
 
-/// Two lines for each suggestion. Those that begin with the same digits are named in full.
+/// Formats a table with two lines per suggestion. Suggestions with the same short ID are shown with their full IDs.
 pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry]) -> String {
     let now = unix_now();
     let all = pool.entries();
@@ -112,12 +112,12 @@ pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry]) -> String {
     entries.iter().map(lines).collect::<Vec<_>>().join("\n")
 }
 
-/// What all operators and the newcomer compare; `None` without a newcomer. It takes a third of a second.
+/// Computes the verification code that all operators compare, or returns `None` if no operator joins. Takes a third of a second.
 pub(super) fn number(lock: &Lock, entry: &Entry) -> Option<String> {
     if entry.content().newcomers(lock).is_empty() { None } else { Some(fingerprint(&entry.id.0)) }
 }
 
-/// The number, with what to do with it.
+/// Formats the verification code, with instructions for comparing it.
 pub(in crate::command) fn comparison(number: &str) -> String {
     format!(
         "This verification code covers the cluster, the change and the joining operator's key. All operators, including the joining \

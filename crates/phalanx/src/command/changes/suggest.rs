@@ -1,4 +1,4 @@
-//! `phalanx suggest`: turns the operator's words into the content of a suggestion.
+//! `phalanx suggest`: turns the command's arguments into a suggestion.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,17 +20,17 @@ use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
 use crate::command::fee_recipient::Fees;
 
-/// What is left to do for a change that the operator asks for.
+/// The next step for a change that the operator has requested.
 pub(in crate::command) enum Draft<'a> {
     /// The operator has to approve this suggestion.
     Approve(Box<CheckedSuggestion<'a>>),
-    /// The operator has done its part for the same change before. The text says what that suggestion waits for.
+    /// The operator has already done their part for the same change. `text` says what that suggestion is waiting for.
     Wait { id: Id, text: String },
-    /// The cluster has made this change already, as the error says. Only for a fleet is that no failure.
+    /// The cluster has already made this change, as the error explains. Only `phalanx fleet` treats this as success.
     Needless(anyhow::Error),
 }
 
-/// Whether the suggestion names the very builders on which the cluster has agreed already.
+/// Returns true if the suggestion lists exactly the builders that the cluster has already agreed on.
 pub(in crate::command) fn keeps_the_builders(suggestion: &CheckedSuggestion<'_>) -> bool {
     let Content::Builders(new) = suggestion.entry.content() else { return false };
     let present = store::builders::read(&suggestion.pending_changes.node.data());
@@ -38,7 +38,7 @@ pub(in crate::command) fn keeps_the_builders(suggestion: &CheckedSuggestion<'_>)
     present != BuilderList::default() && present.builders == new.builders
 }
 
-/// Checks a change without a newcomer, and stores nothing.
+/// Drafts and checks a change that has no joining operator, without storing anything.
 pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>> {
     match arguments {
         Suggest::FeeRecipient { address, gas_limit, validators, common } => {
@@ -71,7 +71,7 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
     }
 }
 
-/// Drafts a new suggestion, unless the operator has asked for the same change before.
+/// Drafts a new suggestion, unless the operator has already requested the same change.
 fn submit_unless_repeated<'a>(
     pending_changes: PendingChanges<'a>,
     flags: &SuggestFlags,
@@ -109,7 +109,8 @@ fn go_on_with<'a>(
     Ok(Draft::Approve(Box::new(CheckedSuggestion { pending_changes, entry, new: None, checked })))
 }
 
-/// Nothing is stored before the operator has confirmed. The board's rules come first, since the other checks may take minutes.
+/// Signs and checks a new suggestion, but stores nothing until the operator confirms. The suggestion pool's rules are checked first,
+/// because the other checks may take minutes.
 pub(super) fn submit<'a>(
     pending_changes: PendingChanges<'a>,
     flags: &SuggestFlags,
@@ -178,7 +179,7 @@ fn fee_recipient<'a>(
     })
 }
 
-/// Without names, all validators that can exit.
+/// Drafts a suggestion to exit the `named` validators, or all validators that can exit if the list is empty.
 fn exits<'a>(flags: &'a SuggestFlags, named: &[Named]) -> anyhow::Result<Draft<'a>> {
     let pending_changes = PendingChanges::open(&flags.approver.node)?;
     let chain = consent::chain(&pending_changes, &flags.approver)?;
@@ -265,7 +266,8 @@ fn more_validators(
     Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal: only.0 }]))
 }
 
-/// If leaving operators have to help and none is named, this one is the first: its node is known to work.
+/// Builds the change that removes operators. If departing operators must help in the ceremony and none is specified, this operator is
+/// picked first, because its node is known to work.
 fn fewer_operators(pending_changes: &PendingChanges<'_>, leaving: &[u8], helping: &[u8]) -> Content {
     let definition = &pending_changes.lock.definition;
     let me = pending_changes.pool().me().0;

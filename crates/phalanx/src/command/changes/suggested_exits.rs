@@ -1,4 +1,5 @@
-//! Who has signed an exit by approving its suggestion. The engine never sees these signatures, so `phalanx exit list` reads them here.
+//! Finds out who has signed an exit by approving its suggestion. The engine never sees these signatures, so `phalanx exit list` reads them
+//! here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,15 +11,15 @@ use store::clock::unix_now;
 use super::pending_changes::PendingChanges;
 use crate::arguments::NodeFiles;
 
-/// The suggestion to exit one validator.
+/// A suggested exit of one validator, with its approvals.
 pub(in crate::command) struct SuggestedExit {
     pub(in crate::command) id: Id,
     pub(in crate::command) epoch: Epoch,
-    /// The share numbers of the operators that have approved.
+    /// The share indices of the operators who have approved.
     pub(in crate::command) shares: BTreeSet<u8>,
 }
 
-/// Returns each validator's suggested exit. Of several, it is the one with the most approvals.
+/// Returns each validator's suggested exit. If it has several, picks the one with the most approvals.
 pub(in crate::command) fn suggested_exits(
     node: &NodeFiles,
 ) -> anyhow::Result<BTreeMap<GroupKey, SuggestedExit>> {

@@ -9,7 +9,7 @@ use diagnosis::words::capitalized;
 use crate::screen::Grade;
 use crate::terminal::one_line;
 
-/// With `is_verbose`, each probe gets a line of its own.
+/// Formats the findings of `phalanx check`. With `is_verbose`, each probe gets its own line.
 pub(super) fn screen(findings: &[Finding], is_verbose: bool) -> String {
     let problems = problems(findings);
     let mut topics: BTreeMap<Topic, Vec<(Grade, String)>> = BTreeMap::new();
@@ -53,7 +53,8 @@ fn grade(finding: &Finding) -> Grade {
     }
 }
 
-/// Each problem once. A symptom is only shown if nothing else is as bad, so that the screen always explains the exit code.
+/// Selects the problems to show, each once. A symptom is only shown if nothing else is as severe, so that the output always explains the
+/// exit code.
 fn problems(findings: &[Finding]) -> Vec<&Finding> {
     let worst_cause = findings.iter().filter(|it| !it.is_symptom).map(grade).min().unwrap_or(Grade::Ok);
     let is_shown = |it: &&Finding| match grade(it) {
@@ -64,7 +65,7 @@ fn problems(findings: &[Finding]) -> Vec<&Finding> {
     findings.iter().filter(is_shown).collect()
 }
 
-/// What each subject's row says if it has no problem.
+/// Returns the text that each subject's row shows when it has no problem.
 fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
     let mut briefs: BTreeMap<Topic, Vec<&str>> = BTreeMap::new();
     for finding in findings.iter().filter(|finding| !finding.brief.is_empty()) {
@@ -73,7 +74,8 @@ fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
     briefs.into_iter().map(|(topic, parts)| (topic, parts.join(", ")))
 }
 
-/// A probe's title is its `subject` in JSON, and so never changes. Some titles have a better label, and some only repeat the row's.
+/// Formats a finding with its label. A probe's title is its `subject` in JSON and cannot change, so some titles are replaced by a better
+/// label here, and those that only repeat the row's subject are dropped.
 fn text(finding: &Finding) -> String {
     let label = match finding.title.as_str() {
         "builders" | "cluster files" | "exit files" | "exposure" | "fork readiness" | "forks" | "Gloas"

@@ -28,7 +28,7 @@ pub(crate) fn sign(arguments: &ClusterSign) -> anyhow::Result<ExitCode> {
     write(&arguments.file, definition, &signed, &verifier)
 }
 
-/// Prints what wallets have to sign.
+/// Prints the typed data that the wallets have to sign.
 pub(crate) fn typed_data(arguments: &ClusterTypedData) -> anyhow::Result<ExitCode> {
     let definition = read(&arguments.file)?;
     let network = wallets::network(&definition, &arguments.testnet)?;
@@ -52,7 +52,7 @@ pub(crate) fn typed_data(arguments: &ClusterTypedData) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-/// Adds the signatures of other copies.
+/// Merges the signatures from other copies of a definition into it.
 pub(crate) fn merge(arguments: &ClusterMerge) -> anyhow::Result<ExitCode> {
     let mut definition = read(&arguments.file)?;
     let network = wallets::network(&definition, &arguments.testnet)?;
@@ -115,7 +115,7 @@ fn sign_with(
     Ok(signed)
 }
 
-/// Finds the places where each signature is valid, and adds it there.
+/// Inserts each signature into every field of the definition for which it is valid. Returns the fields that were filled.
 async fn put_in(
     definition: &mut Definition,
     verifier: &WalletVerifier,

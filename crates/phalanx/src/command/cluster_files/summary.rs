@@ -1,5 +1,5 @@
-//! Describes a cluster file for the terminal. Whoever confirms or signs a cluster sees every distinct address to which stakes and
-//! fees go, however many there are.
+//! Describes a cluster file for the terminal. Anyone who confirms or signs a cluster sees every distinct withdrawal address and fee
+//! recipient, however many there are.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,7 +9,7 @@ use cluster::{AddressText, Addresses, Definition, Lock, OperatorEntry, OperatorN
 use diagnosis::lido;
 use eth::Address;
 
-/// How many validators are listed.
+/// The maximum number of validators that are listed.
 const MAX_LISTED: usize = 100;
 
 /// Describes a cluster definition.
@@ -91,12 +91,12 @@ fn operator(name: &OperatorName, operator: &OperatorEntry) -> Vec<String> {
     lines
 }
 
-/// Only says whether there is a signature; `verify` checks it.
+/// Describes whether a signature is present, without checking it as `verify` does.
 fn signed(signature: &[u8]) -> &'static str {
     if signature.is_empty() { "not signed" } else { "signed" }
 }
 
-/// Where one validator's money goes.
+/// Formats one validator's fee recipient and withdrawal address.
 pub(in crate::command) fn paid(addresses: &ValidatorAddresses) -> String {
     let text = |address: &AddressText| {
         address.address().map_or_else(|| "no address".to_owned(), cluster::shown_address)
@@ -119,18 +119,19 @@ fn row(what: &str, value: impl Display) -> String {
     format!("  {what:<16}{value}")
 }
 
-/// What has to be paid for each validator, in the order of payment.
+/// Formats the deposit amounts that activate each validator, in the order in which they are made.
 pub(in crate::command) fn payments(definition: &Definition) -> String {
     let amounts = definition.activating_deposits().unwrap_or_default();
     amounts.into_iter().map(|gwei| format!("{} ETH", eth(gwei))).collect::<Vec<_>>().join(", then ")
 }
 
-/// Text from other operators, without control characters.
+/// Makes text from other operators safe to print, by removing control characters.
 fn printable(text: &str) -> String {
     text.chars().filter(|letter| !letter.is_control()).collect()
 }
 
-/// All fee recipients and withdrawal addresses of a definition. The stake comes last, where it does not scroll away.
+/// Lists all fee recipients and withdrawal addresses of a definition. The withdrawal addresses come last, so that they do not scroll out of
+/// view.
 pub(in crate::command) fn recipients(definition: &Definition) -> String {
     let fees = counted(definition, |addresses| &addresses.fee_recipient);
     format!("{}\n{}", listed(["Fee recipient", "Fee recipients"], fees), withdrawal_addresses(definition))
@@ -141,7 +142,7 @@ pub(in crate::command) fn withdrawal_addresses(definition: &Definition) -> Strin
     stakes(counted(definition, |addresses| &addresses.withdrawal))
 }
 
-/// Withdrawal addresses, each with a number of validators.
+/// Lists withdrawal addresses, each with its number of validators.
 pub(in crate::command) fn stakes(addresses: impl IntoIterator<Item = (Option<Address>, u64)>) -> String {
     listed(["Withdrawal address", "Withdrawal addresses"], addresses)
 }

@@ -60,7 +60,7 @@ fn of_definition(definition: &Definition) -> Vec<Finding> {
     DefinitionCheck::ALL.into_iter().map(|check| definition_check(definition, check)).collect()
 }
 
-/// The checks of a lock, and those of its definition that still matter.
+/// Runs the checks on a lock, and those checks on its definition that still apply.
 fn of_lock(lock: &Lock) -> Vec<Finding> {
     let checks = [
         ("hashes", Check::Hashes),
@@ -91,7 +91,7 @@ fn finding(name: &str, found: Result<(), Error>) -> Finding {
     (name.to_owned(), found.map_err(|error| error.to_string()))
 }
 
-/// One result for each signature, so that the output shows who has not signed yet.
+/// Verifies the wallets' signatures. Returns one result per signature, so that the output shows who has not signed yet.
 async fn of_wallets(definition: &Definition, wallets: &Wallets) -> Vec<Finding> {
     let claims = definition.wallet_claims();
     if claims.is_empty() {

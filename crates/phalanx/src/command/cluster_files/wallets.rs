@@ -8,10 +8,10 @@ use staking::execution::ExecutionNode;
 use crate::arguments::{Testnet, Wallets};
 use crate::errors::Help;
 
-/// Verifies signatures of wallets.
+/// Verifies the wallet signatures in a cluster definition.
 pub(super) struct WalletVerifier {
     pub(super) network: Network,
-    /// For signatures that are not made with the wallet's key.
+    /// The execution node that verifies signatures of smart-contract wallets.
     contracts: Option<ExecutionNode>,
 }
 
@@ -26,12 +26,12 @@ impl WalletVerifier {
         Ok(WalletVerifier { network, contracts })
     }
 
-    /// Verifies only signatures that are made with a wallet's key.
+    /// Creates a verifier without an execution node, which only accepts signatures made with a wallet's own key.
     pub(super) fn of_keys(network: Network) -> WalletVerifier {
         WalletVerifier { network, contracts: None }
     }
 
-    /// Whether the wallet has signed the claim's statement.
+    /// Returns true if the wallet has signed the claim's message.
     pub(super) async fn accepts(&self, claim: &WalletClaim<'_>) -> anyhow::Result<bool> {
         let Some(wallet) = claim.wallet else { return Ok(false) };
         if claim.signature.is_empty() || claim.is_by_key(self.network.chain_id) {
@@ -42,7 +42,7 @@ impl WalletVerifier {
         Ok(node.is_signed_by_contract(wallet, &digest, claim.signature).await?)
     }
 
-    /// What to do about a signature that was not accepted.
+    /// Returns the help text for a signature that was not accepted.
     pub(super) fn advice(&self, claim: &WalletClaim<'_>) -> String {
         let name = |wallet: Address| format!("sign it with {wallet}");
         let sign = claim.wallet.map_or_else(|| "the definition specifies no wallet for it".to_owned(), name);
@@ -59,7 +59,7 @@ impl WalletVerifier {
     }
 }
 
-/// Checks that all wallets have signed that have to.
+/// Checks that every required wallet has signed.
 pub(in crate::command) async fn require_signed(
     definition: &Definition,
     wallets: &Wallets,

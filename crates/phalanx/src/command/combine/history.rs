@@ -1,4 +1,4 @@
-//! Merges what the nodes know about the validators' signatures.
+//! Merges the nodes' signing histories for `phalanx combine`.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -10,19 +10,18 @@ use eth::{Epoch, Root};
 use slashing::{Interchange, Ledger, MemoryStore, Strategy};
 use store::{ledger_setup, names};
 
-/// What the nodes know about the validators' signatures.
+/// The validators' signing history, merged from all nodes.
 pub(super) struct Known {
-    /// `None` if no node knows of a signature.
+    /// The merged history, or `None` if no node has recorded a signature.
     pub(super) history: Option<Interchange>,
-    /// The last epoch of these key shares, if newer ones have replaced them. No ledger here has what those have signed.
+    /// The last epoch of these key shares, if newer shares have replaced them. These ledgers do not contain what the newer shares signed.
     pub(super) replaced_after: Option<Epoch>,
 }
 
-/// The highest epochs and slots from all nodes' ledgers and from declared histories that are not imported yet.
+/// Collects the highest epochs and slots from all nodes' ledgers, and from declared histories that are not imported yet.
 ///
-/// Each signature was in the ledgers of a threshold of nodes. So the ledgers of all nodes but threshold minus one
-/// contain every signature. With fewer ledgers the operator is warned, since a directory without a ledger may be a
-/// copy from before the first start.
+/// Each signature was recorded by a threshold of nodes, so any `n - threshold + 1` ledgers together contain every signature. With fewer
+/// ledgers the operator is warned, because a directory without a ledger may be a copy from before the first start.
 pub(super) fn of_nodes(lock: &Lock, nodes: &[PathBuf]) -> anyhow::Result<Known> {
     let ledgers: Vec<PathBuf> =
         nodes.iter().map(|node| node.join(names::LEDGER)).filter(|path| path.exists()).collect();
@@ -60,7 +59,7 @@ fn warn_of_unseen(lock: &Lock, ledgers: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// One entry for each validator, at or above everything in these histories.
+/// Merges the histories into one entry per validator, at or above every epoch and slot in them.
 fn highest(lock: &Lock, mut known: Vec<Interchange>) -> anyhow::Result<Option<Interchange>> {
     if known.is_empty() {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Puts the advice of `cluster::funding` into words, and provides the deposit files that it names.
+//! Turns the deposit advice from `cluster::funding` into text, and provides the deposit files that it refers to.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,24 +17,24 @@ use super::lido::Split;
 use crate::command::cluster_files::{eth, withdrawal_addresses};
 use crate::terminal;
 
-/// Whoever pays past a pool's contract may never get the money back.
+/// The warning about staking pools. Anyone who bypasses a pool's contract and deposits directly may never get the money back.
 pub(super) const POOLS: &str = "If a pool or contract makes the deposits, do not deposit anything yourself. See docs/operate/pools.md.\n";
 
-/// The directory, among the remaining deposits, for the file of the Lido validators in a cluster that has others too.
+/// The subdirectory of the remaining deposits that holds the Lido validators' file, in a cluster that also has other validators.
 const LIDO_DIRECTORY: &str = "lido";
 
-/// Who reads the advice.
+/// The audience of the deposit advice, which determines its wording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) enum Reader {
-    /// The operator who makes the deposits of a cluster that runs with `phalanx up`.
+    /// The operator who makes the deposits for a cluster run with `phalanx up`.
     FirstOperator,
-    /// One of its other operators, who must not pay too.
+    /// Any other operator of a cluster run with `phalanx up`, who must not deposit as well.
     OtherOperator,
-    /// Somebody who has asked.
+    /// Someone who explicitly requested the advice.
     Requester,
 }
 
-/// What a command that writes deposit files says about them.
+/// Returns the message, printed by commands that write deposit files, to wait for `phalanx deposit check` before using them.
 pub(in crate::command) fn not_yet(definition: &Definition) -> String {
     let text = if lido::withdrawal_addresses(definition).all(lido::is_vault) {
         "Once the nodes are running, `phalanx deposit check` will tell you when to upload the keys to Lido."
@@ -44,7 +44,7 @@ pub(in crate::command) fn not_yet(definition: &Definition) -> String {
     with_lido_warning(definition, text.to_owned())
 }
 
-/// Keeps a text about deposits in general from being applied to the cluster's Lido validators.
+/// Appends a warning if the cluster has Lido validators, so that general deposit advice is not applied to them.
 pub(in crate::command) fn with_lido_warning(definition: &Definition, text: String) -> String {
     match lido::deposit_warning(lido::withdrawal_addresses(definition)) {
         Some(warning) => format!("{text}\n{warning}"),
@@ -52,13 +52,13 @@ pub(in crate::command) fn with_lido_warning(definition: &Definition, text: Strin
     }
 }
 
-/// Removes the files of earlier advice, which may have been paid since.
+/// Removes the deposit files written for earlier advice, because those deposits may have been made since.
 pub(in crate::command) fn remove_remaining(data: &Path) {
     // Mostly there are none.
     let _ = fs::remove_dir_all(data.join(names::REMAINING_DEPOSITS));
 }
 
-/// The advice in words. `problems` are those of the beacon nodes, and `data` is the directory of the lock.
+/// Formats the deposit advice. `problems` lists beacon node problems, and `data` is the directory that contains the lock.
 pub(in crate::command) fn advice_text(
     advice: &Advice,
     lock: &Lock,
@@ -124,7 +124,7 @@ fn stranded(split: &Split) -> Vec<String> {
     split.stranded.iter().map(line).collect()
 }
 
-/// What to do for the Lido validators that have no deposit.
+/// Returns the instructions for the Lido validators that have no deposit.
 fn uploads(split: &Split, lock: &Lock, data: &Path) -> anyhow::Result<Vec<String>> {
     if split.to_upload == 0 {
         return Ok(Vec::new());
@@ -166,7 +166,8 @@ fn allows_payment(advised: &Result<Advice, Blocker>) -> bool {
     advised.as_ref().is_ok_and(Advice::needs_payment) || matches!(advised, Err(Blocker::NoDeposit(_)))
 }
 
-/// What stands in place of any text that allows a payment, while the nodes of these operators report that they have no backup.
+/// Returns the "backups first" message that replaces any advice to deposit, while the operators in `lacking` report that they have no
+/// backup.
 pub(in crate::command) fn backups_first(
     advised: &Result<Advice, Blocker>,
     nodes: &[NodeState],
@@ -185,7 +186,7 @@ pub(in crate::command) fn backups_first(
     ))
 }
 
-/// What comes before any text that allows a payment, if the nodes of these operators tell nothing of backups, as other programs do.
+/// Returns the caution that precedes any advice to deposit, if these operators' nodes do not report on backups, as with other programs.
 pub(in crate::command) fn unreported_backups(
     advised: &Result<Advice, Blocker>,
     unreported: &[OperatorName],
@@ -200,7 +201,8 @@ pub(in crate::command) fn unreported_backups(
     }
 }
 
-/// Checks the withdrawal addresses of the validators that are to be paid. Another program or an earlier release may have made the lock.
+/// Checks that the withdrawal addresses of the validators to be funded would not burn the stake. The lock may come from another program or
+/// an earlier release.
 fn burned_stakes(advice: &Advice, lock: &Lock) -> anyhow::Result<Vec<String>> {
     let paid: BTreeSet<_> =
         advice.unpaid.iter().chain(advice.top_ups.iter().map(|top_up| &top_up.key)).collect();
@@ -233,7 +235,7 @@ fn unreported_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
     nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Unreported).map(line).collect()
 }
 
-/// Keeps the reader from believing that all beacon nodes have confirmed what perhaps only one has told.
+/// Returns a caveat if some beacon nodes had problems, so that the user does not assume that all of them confirmed the advice.
 fn problems_text(problems: &[String]) -> Option<String> {
     if problems.is_empty() {
         return None;
@@ -244,7 +246,7 @@ fn problems_text(problems: &[String]) -> Option<String> {
     ))
 }
 
-/// What to do if all is in order except for the deposits of the lock.
+/// Returns the instructions for when everything is in order, except that the lock is missing a valid deposit.
 fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
     let advice = &split.own;
     let allowed = if advice.needs_payment() {
@@ -349,8 +351,8 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     Ok(lines)
 }
 
-/// The directory whose files have exactly these deposits: `data`, or else `remaining`. Whoever pays a file pays all that is in it, so the
-/// files beside the lock are named only if they are equal to those that follow from the lock.
+/// Returns a directory whose files contain exactly these deposits: `data` if possible, or else `remaining`, where they are written.
+/// Submitting a file makes all of its deposits, so the files next to the lock are only used if they equal those derived from the lock.
 fn provide_files(
     deposits: &[DepositData],
     lock: &Lock,
@@ -388,7 +390,7 @@ fn payments_in(json: &[u8]) -> Option<Vec<[Value; 5]>> {
     Some(entries.iter().map(|entry| fields.map(|field| entry[field].clone())).collect())
 }
 
-/// Which nodes run the lock and can do their duties.
+/// Describes which nodes are running this lock and can perform their duties.
 pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
     let problem = |(operator, node): (usize, &NodeState)| {
         let what = match node {
@@ -411,7 +413,7 @@ pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
     )
 }
 
-/// Why nobody should pay, and what to do. `problems` are those of the beacon nodes.
+/// Explains why nobody should deposit now, and what to do. `problems` lists beacon node problems.
 pub(in crate::command) fn blocker_text(
     blocker: &Blocker,
     lock: &Lock,

@@ -14,7 +14,7 @@ use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Says what has to be paid, or uploaded to Lido. Fails if nobody should do either now.
+/// Prints what has to be deposited, or uploaded to Lido. Fails if neither should be done now.
 pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     lock.verify_all_but_wallets()

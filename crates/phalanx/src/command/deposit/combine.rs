@@ -41,7 +41,7 @@ pub(crate) fn combine(arguments: &DepositCombine) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// What whoever pays the files has to know. This command does not see the chain.
+/// Returns what the user must know before submitting the deposit files. This command does not check the chain.
 fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
     let signed: BTreeSet<_> =
         deposits.iter().map(|deposit| (deposit.pubkey, deposit.withdrawal_credentials)).collect();

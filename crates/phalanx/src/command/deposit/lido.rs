@@ -1,4 +1,4 @@
-//! Takes the validators that withdraw to a Lido vault out of the deposit advice, so that nobody is asked to pay for them.
+//! Removes validators that withdraw to a Lido vault from the deposit advice, so that nobody is advised to fund them.
 
 use std::collections::BTreeMap;
 
@@ -7,20 +7,21 @@ use cluster::{GroupKey, Lock};
 use diagnosis::lido;
 use eth::DepositData;
 
-/// The missing deposits, by who makes them.
+/// The missing deposits, split into those that the user makes and those that Lido makes.
 pub(super) struct Split {
-    /// The advice for all other validators.
+    /// The advice for the validators that do not withdraw to a Lido vault.
     pub(super) own: Advice,
     /// How many Lido validators have no deposit yet. Their keys have to be uploaded to Lido.
     pub(super) to_upload: usize,
-    /// The lock's deposits for those.
+    /// The lock's deposits for the validators that have to be uploaded to Lido.
     pub(super) uploads: Vec<DepositData>,
     /// Validators that nobody should fund: a Lido validator with a partial deposit, or one that withdraws to the wrong vault.
     pub(super) stranded: Vec<GroupKey>,
 }
 
 impl Split {
-    /// The lock's addresses decide, because there is no advice for a validator that needs a deposit and has other credentials.
+    /// Splits the advice by the lock's withdrawal addresses. These suffice, because no advice is given for a validator that needs a deposit
+    /// and has other credentials.
     pub(super) fn of(advice: &Advice, lock: &Lock) -> Split {
         let keys = lock.validators.iter().map(|validator| validator.group_key);
         let vaults: BTreeMap<_, _> = keys

@@ -1,16 +1,16 @@
-//! `phalanx devnet --demo`: a short run in which a node dies, and what a newcomer reads after its report.
+//! `phalanx devnet --demo`: a short run in which one node is killed, followed by an explanation for first-time users.
 
 use devnet::run::Report;
 
 use crate::arguments::Devnet;
 
-/// With eight slots in an epoch, one of them attests in each slot.
+/// The demo's number of validators. With eight slots per epoch, one of them attests in each slot.
 const VALIDATORS: u64 = 8;
 const SLOTS: u64 = 5;
 const KILLED_NODE: usize = 3;
 const SLOT_OF_THE_KILL: u64 = 3;
 
-/// Adds the flags for which `--demo` stands.
+/// Sets the flags that `--demo` implies.
 pub(super) fn complete(arguments: &mut Devnet) {
     arguments.validators.get_or_insert(VALIDATORS);
     arguments.slots = Some(SLOTS);
@@ -19,7 +19,7 @@ pub(super) fn complete(arguments: &mut Devnet) {
     }
 }
 
-/// What a run with so many dead nodes has shown, and what to type next.
+/// Returns the demo's closing text: what the run with `dead` killed nodes showed, and what to type next.
 pub(super) fn closing_words(report: &Report, dead: usize) -> String {
     // Whoever has typed `cargo run` has not installed the program.
     let program = if std::env::var_os("CARGO").is_some() { "cargo run --" } else { "phalanx" };

@@ -1,11 +1,12 @@
-//! Copies the files that outlast a change from the old data directory into the new one.
+//! Copies the files that must survive a cluster change from the old data directory into the new one.
 
 use cluster::Lock;
 use store::chain_file::ChainFile;
 use store::exits::{self, ExitStore};
 use store::{DataDirectory, directory, exit_record, names};
 
-/// Copies all such files. The change is already made, so a failure is only a warning that says what to copy by hand.
+/// Copies all files that must survive the change. The change is already complete, so a failure only prints a warning with what to copy by
+/// hand.
 pub(super) fn copy_files(lock: &Lock, old: &DataDirectory, new: &DataDirectory) {
     if let Err(error) = exits::copy_to_changed_cluster(old, new) {
         eprintln!(
@@ -34,7 +35,7 @@ pub(super) fn copy_files(lock: &Lock, old: &DataDirectory, new: &DataDirectory) 
     }
 }
 
-/// Without the chain's stored constants, the new node would take them from a beacon node anew.
+/// Copies the stored chain constants. Without them, the new node would fetch them from a beacon node again.
 fn copy_chain(lock: &Lock, old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
     let old_file = ChainFile::of(old);
     if !old_file.path().exists() {
@@ -46,13 +47,13 @@ fn copy_chain(lock: &Lock, old: &DataDirectory, new: &DataDirectory) -> anyhow::
     Ok(())
 }
 
-/// Signatures of exits outlast the key shares, so the new directory has to know who holds them.
+/// Copies the record of who holds exit signatures, because those signatures outlive the key shares.
 fn copy_exit_record(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
     let record = exit_record::read(old)?;
     Ok(exit_record::add(new, &record)?)
 }
 
-/// Every operator starts with a new directory, so no peer would know the list of builders unless it is copied.
+/// Copies the builder list. Every operator starts with a new directory, so no peer could supply the list.
 fn copy_builders(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
     let from = old.path(names::BUILDERS);
     let to = new.path(names::BUILDERS);

@@ -100,7 +100,7 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The exits if all are good. Otherwise it says how each one stands.
+/// Returns the exits if all are valid. Otherwise prints the state of each one, and fails.
 fn all_or_none(
     exits: impl Iterator<Item = anyhow::Result<(GroupKey, SignedVoluntaryExit)>>,
 ) -> anyhow::Result<BTreeMap<GroupKey, SignedVoluntaryExit>> {
@@ -188,7 +188,7 @@ fn combine(
     Ok(SignedVoluntaryExit { message, signature })
 }
 
-/// The exit that all operators signed, or at least enough of them: there may be files of an earlier attempt.
+/// Returns the exit message that all operators signed, or at least a threshold of them, since files from an earlier attempt may be present.
 fn message(
     chain: &ChainView,
     key: GroupKey,

@@ -20,8 +20,8 @@ use crate::arguments::{ExitDrop, NodeFiles};
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Deletes the validators' exits from this node, and keeps it from publishing any other. It needs no key shares, and a beacon node only
-/// for an index that the node has no exit of.
+/// Deletes the validators' exits from this node, and prevents it from publishing any other exit for them. Needs no key shares. A beacon
+/// node is only needed to resolve an index for which the node has no exit.
 pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     // In a directory that is no node's, a note would be a false comfort.
     let lock = Arc::new(arguments.node.lock()?);
@@ -79,7 +79,7 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The node's suggestions, if it has ever had one.
+/// Opens the node's suggestion pool, if it has ever had a suggestion.
 fn pool(node: &NodeFiles, lock: &Arc<Lock>) -> anyhow::Result<Option<StoredPool>> {
     if !node.data().path(names::CHANGES).exists() {
         return Ok(None);
@@ -88,7 +88,7 @@ fn pool(node: &NodeFiles, lock: &Arc<Lock>) -> anyhow::Result<Option<StoredPool>
     Ok(Some(StoredPool::open(&node.data(), Arc::clone(lock), key, unix_now())?))
 }
 
-/// The validators that the flags name. `known` are the exits that the node has heard of, which tell the key of an index.
+/// Returns the validators that the flags select. `known` holds the exits that the node has seen, which map an index to its key.
 fn named(
     arguments: &ExitDrop,
     lock: &Lock,

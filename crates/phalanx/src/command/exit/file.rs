@@ -13,19 +13,20 @@ use store::formats::Format;
 use crate::command::partials;
 use crate::errors::Help;
 
-/// Longest file that is read. It has room for a list with the exits of 65,536 validators.
+/// The maximum size of an exit file, enough for a list with the exits of 65,536 validators.
 const MAX_BYTES: usize = 64 << 20;
 
-/// A complete exit may be kept in a directory for later, so it is published only if it is named.
+/// The error for a complete exit that was found in a directory. It may be stored there for later, so it is only published if given
+/// explicitly.
 const KEPT_FOR_LATER: &str =
     "it is a fully signed exit; broadcast it with `phalanx exit broadcast --from FILE`";
 
 /// One operator's signature for an exit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct PartialExit {
-    /// The validator.
+    /// The validator's public key.
     pub(super) public_key: PublicKeyBytes,
-    /// The index of the share that signed, from 1.
+    /// The 1-based index of the share that signed.
     pub(super) share_index: u8,
     /// The exit, signed with the share.
     pub(super) signed_exit: SignedVoluntaryExit,
@@ -67,7 +68,8 @@ impl PartialExit {
     }
 }
 
-/// Writes `exit-<validator>.json`. It replaces only a plain exit of the same validator, since an encrypted or a foreign file has a purpose.
+/// Writes `exit-<validator>.json`. Only overwrites an unencrypted exit of the same validator, because an encrypted or unrelated file is
+/// there on purpose.
 pub(super) fn write_complete(
     directory: &Path,
     key: &cluster::GroupKey,
@@ -90,7 +92,7 @@ pub(super) fn write_complete(
     write(directory, &name, exit)
 }
 
-/// Writes a file completely or not at all. Only its owner can read it: a complete exit, or enough partial ones, end a validator.
+/// Writes a file atomically. Only its owner can read it, because a complete exit, or enough partial ones, can exit a validator.
 pub(in crate::command) fn write(
     directory: &Path,
     name: &str,
@@ -108,14 +110,14 @@ pub(in crate::command) fn write(
     Ok(path)
 }
 
-/// Exits, each with its file.
+/// The partial and complete exits read from files, each with its path.
 #[derive(Default)]
 pub(super) struct Exits {
     pub(super) partial: Vec<(PathBuf, PartialExit)>,
     pub(super) complete: Vec<(PathBuf, SignedVoluntaryExit)>,
 }
 
-/// Reads a file of complete exits, or else of partial ones.
+/// Reads a file that contains either complete or partial exits.
 fn read(path: &Path) -> anyhow::Result<Exits> {
     let file = partials::bytes(path, MAX_BYTES)?;
     let mut exits = Exits::default();

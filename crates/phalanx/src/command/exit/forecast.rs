@@ -1,10 +1,10 @@
-//! What an operator is told before an exit is signed.
+//! Builds the forecast that an operator sees before signing an exit.
 
 use cluster::GroupKey;
 use staking::chain_view::ChainView;
 
-/// Lines that warn of what delays the exits of these validators, and say until when the nodes must run and when and where the
-/// money arrives. What the beacon node does not tell is named as unknown.
+/// Returns lines that describe what delays these validators' exits, how long the nodes must keep running, and when and where the funds
+/// arrive. Anything that the beacon node does not report is shown as unknown.
 pub(crate) async fn forecast(chain: &ChainView, keys: &[GroupKey]) -> Vec<String> {
     staking::validator_status::exit_forecast(
         &crate::terminal::waiting_for_chain(chain.facts_for_exits()).await,

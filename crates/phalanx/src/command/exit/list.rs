@@ -31,7 +31,7 @@ struct Row {
     approvals: Vec<Approval>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<Outcome>,
-    /// Who has got signatures of its exit, at any time.
+    /// Everyone who has ever received signatures for this validator's exit.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     holders: Vec<String>,
     #[serde(skip)]
@@ -46,7 +46,7 @@ struct Signer {
     epoch: Epoch,
 }
 
-/// An operator's approval of a suggested exit. Approvals add up only with those of the same suggestion.
+/// An operator's approval of a suggested exit. Only approvals of the same suggestion can be combined.
 #[derive(Serialize)]
 struct Approval {
     share_index: u8,
@@ -141,7 +141,7 @@ fn approvals(SuggestedExit { id, epoch, shares }: &SuggestedExit) -> Vec<Approva
     shares.iter().map(|&share_index| Approval { share_index, epoch: *epoch, suggestion: id.hex() }).collect()
 }
 
-/// More operators than needed can sign.
+/// Formats the signature count as `N of THRESHOLD`, or as `enough` if more operators than needed have signed.
 fn progress(signers: usize, threshold: u64) -> String {
     if signers as u64 > threshold { "enough".to_owned() } else { format!("{signers} of {threshold}") }
 }

@@ -1,4 +1,5 @@
-//! The record of who has got signatures of exits, as commands use it. A damaged record is a warning, since it must not hold up an exit.
+//! Gives commands access to the record of who has received exit signatures. A damaged record only causes a warning, because it must not
+//! block an exit.
 
 use std::collections::BTreeSet;
 
@@ -35,15 +36,15 @@ pub(in crate::command) fn note(node: &NodeFiles, holder: Holder, exits: &[(Group
     }
 }
 
-/// Whether an exit file of a validator in this state is of use.
+/// Returns true if an exit file is useful for a validator with this status.
 pub(in crate::command) fn needs_file(status: ValidatorStatus) -> bool {
     use ValidatorStatus::{ActiveOngoing, PendingInitialized, PendingQueued};
     matches!(status, PendingInitialized | PendingQueued | ActiveOngoing)
 }
 
-/// For an operator who collects exit files: whether it has one of each validator that can get one.
+/// If this operator collects exit files, checks that they have one for every eligible validator.
 pub(in crate::command) async fn check_exit_files(node: &NodeFiles, endpoints: Endpoints) -> Option<Finding> {
-    // Other findings name a damaged file, and a beacon node that does not answer.
+    // Other findings already report a damaged file or an unresponsive beacon node.
     let record = exit_record::read(&node.data()).ok()?;
     let me = cluster_files::load_key(&node.private_key_file).ok()?.public_key();
     let held = record.validators_of(Holder::Operator(me));

@@ -1,4 +1,4 @@
-//! Which exits can be signed, and what an operator sees before that, for `phalanx exit sign` and for suggestions.
+//! Decides which exits can be signed, and builds the text that the operator reviews first. Used by `phalanx exit sign` and by suggestions.
 
 use anyhow::{bail, ensure};
 use cluster::words::count;
@@ -10,7 +10,7 @@ use staking::chain_view::{ChainView, exit_blocker};
 
 use super::forecast::forecast;
 
-/// The named validators that can exit, with their indices. The others are listed and left out.
+/// Returns the selected validators that can exit, with their indices. The others are reported and skipped.
 pub(in crate::command) fn able(
     lock: &Lock,
     chain: &ChainView,
@@ -41,7 +41,7 @@ pub(in crate::command) fn able(
     Ok(able)
 }
 
-/// Refuses exits for an epoch that is still to come.
+/// Rejects exits for a future epoch.
 pub(super) fn require_begun(epoch: Epoch, chain: &ChainView) -> anyhow::Result<()> {
     ensure!(
         epoch <= chain.epoch(),
@@ -51,7 +51,8 @@ pub(super) fn require_begun(epoch: Epoch, chain: &ChainView) -> anyhow::Result<(
     Ok(())
 }
 
-/// Refuses exits that another operator has made up for an epoch to come, or with indices that this one's beacon node does not confirm.
+/// Rejects exits suggested by another operator if their epoch is in the future, or if this operator's beacon node does not confirm their
+/// indices.
 pub(in crate::command) fn require_indices(
     exits: &[(GroupKey, VoluntaryExit)],
     chain: &ChainView,
@@ -69,8 +70,8 @@ pub(in crate::command) fn require_indices(
     Ok(())
 }
 
-/// Compares the exits that another operator has made up with this one's own beacon node. Returns a warning for each validator that
-/// cannot exit now.
+/// Checks exits suggested by another operator against this operator's beacon node. Returns a warning for each validator that cannot exit
+/// now.
 pub(in crate::command) fn compare(
     exits: &[(GroupKey, VoluntaryExit)],
     chain: &ChainView,
@@ -88,7 +89,7 @@ pub(in crate::command) fn compare(
     Ok(warnings)
 }
 
-/// The validators that end, and what follows from that.
+/// Lists the validators that will exit, and describes the consequences.
 pub(in crate::command) async fn consequences(
     exits: &[(GroupKey, VoluntaryExit)],
     chain: &ChainView,

@@ -41,7 +41,7 @@ fn describe_stopped_delivery(done: usize, total: usize, failed: &VoluntaryExit) 
     )
 }
 
-/// Shows the planned exits, asks for confirmation, and then signs and delivers each partial exit.
+/// Shows the planned exits, prompts for confirmation, and then signs and delivers each partial exit.
 async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     let api_url = match &arguments.node_url {
         Some(url) => Some(url.0.clone()),

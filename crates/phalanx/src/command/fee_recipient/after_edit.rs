@@ -1,4 +1,4 @@
-//! What `phalanx edit` does about fee recipients once the new directory is written.
+//! Reports on the fee recipients after `phalanx edit` has written the new data directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,8 @@ use super::holding::Holding;
 use crate::arguments::EditFlags;
 use crate::terminal;
 
-/// Prints the fee recipients of the new directory, and warns if they may not be those of the cluster. A file that the operator
-/// has named gets the changes that only peers had.
+/// Prints the new directory's fee recipients, and warns if they may differ from the cluster's. If the operator specified an overrides file,
+/// it receives the changes that only peers had.
 pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Result<()> {
     let lock_file = flags.output_dir.join(names::LOCK);
     let keys = cluster_files::key_table(lock, &lock_file)?;

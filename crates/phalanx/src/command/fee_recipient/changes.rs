@@ -1,6 +1,6 @@
-//! Which changes of registrations may be signed, and how the operator sees them.
+//! Validates registration changes before they are signed, and formats them for the operator.
 //!
-//! A registration always names a fee recipient, so a change of the gas limit must be kept from naming an outdated one.
+//! A registration always contains a fee recipient, so a gas limit change must not reinstate an outdated one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use store::fees::{CLOCK_TOLERANCE_S, LastPaid, too_early};
 
 use super::holding::Holding;
 
-/// The most validators that are listed under a change. Of more, only the number is shown.
+/// The maximum number of validators listed under a change. Above it, only their count is shown.
 const MAX_LISTED: usize = 3;
 
-/// Refuses what no owner wants. `now` is in Unix seconds.
+/// Rejects changes that no owner would want, such as a zero fee recipient or a future timestamp. `now` is in Unix seconds.
 pub(super) fn require_sound(messages: &[ValidatorRegistration], now: u64) -> anyhow::Result<()> {
     if messages.is_empty() {
         bail!("the change includes no validators: start over with `phalanx fee-recipient sign`");
@@ -52,7 +52,7 @@ pub(super) fn require_sound(messages: &[ValidatorRegistration], now: u64) -> any
     Ok(())
 }
 
-/// Each distinct change once, from pairs of what holds and what is to be signed.
+/// Describes each distinct change once. `pairs` holds each current registration and its replacement.
 pub(super) fn in_words(pairs: &[(ValidatorRegistration, ValidatorRegistration)]) -> String {
     let mut changes: BTreeMap<_, Vec<PublicKeyBytes>> = BTreeMap::new();
     for (old, new) in pairs {
@@ -78,8 +78,8 @@ fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
     if old == new { format!("{old} (unchanged)") } else { format!("{old} → {new}") }
 }
 
-/// Refuses a change of the gas limit alone that would undo a change of the fee recipient. `as_of` is the operators' files'
-/// `fee_recipients_as_of`.
+/// Rejects a gas-limit-only change that would revert a fee recipient change. `as_of` is the `fee_recipients_as_of` from the operators'
+/// files.
 pub(super) fn require_kept_recipients(
     messages: &[ValidatorRegistration],
     as_of: &BTreeMap<PublicKeyBytes, u64>,

@@ -1,4 +1,4 @@
-//! The registrations that hold, as the lock and the operator's file say.
+//! The registrations currently in effect, according to the lock and the operator's overrides file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -10,12 +10,12 @@ use signer::KeyTable;
 use store::fees::{self, LastPaid};
 
 pub(super) struct Holding {
-    /// What holds for each validator, or will within the tolerance of clocks.
+    /// The registration in effect for each validator, including one that takes effect within the clock tolerance.
     pub(super) registrations: BTreeMap<GroupKey, ValidatorRegistration>,
     pub(super) file: PathBuf,
-    /// The validators that the file names, whether its entries count or not.
+    /// The validators listed in the overrides file, whether or not their entries are valid.
     named: BTreeSet<GroupKey>,
-    /// Why entries do not count.
+    /// The reasons why entries in the overrides file are ignored.
     problems: Vec<String>,
 }
 
@@ -34,18 +34,19 @@ impl Holding {
         Ok(Holding { registrations, file, named, problems: early.chain(effective.problems).collect() })
     }
 
-    /// Prints why entries of the file do not count.
+    /// Prints why entries in the overrides file are ignored.
     pub(super) fn warn(&self) {
         self.problems.iter().for_each(|problem| eprintln!("warning: {}: {problem}", self.file.display()));
     }
 
-    /// What holds for the validator of this registration.
+    /// Returns the registration currently in effect for the same validator as `registration`.
     pub(super) fn of(&self, registration: &ValidatorRegistration) -> Option<&ValidatorRegistration> {
         self.registrations.get(&GroupKey(registration.pubkey))
     }
 
-    /// The validators for which the node pays a changed fee recipient that the file lacks. That node runs with another file.
-    /// An entry in a file that is newer than the node's note may be a change that the node has yet to read.
+    /// Returns the validators whose fees the node sends to a changed recipient that is missing from this file, which means that the node
+    /// uses another file. If this file is newer than the node's record, its entries are exempt, because the node may not have read them
+    /// yet.
     pub(super) fn missing_changes(&self, paid: &LastPaid) -> BTreeMap<GroupKey, Address> {
         let is_newer = std::fs::metadata(&self.file).and_then(|file| file.modified()).ok() > paid.noted;
         let is_missing = |(key, address): &(GroupKey, Address)| {
@@ -55,7 +56,7 @@ impl Holding {
         paid.validators.iter().map(|(key, one)| (*key, one.fee_recipient)).filter(is_missing).collect()
     }
 
-    /// What holds for this validator, which has to be one of the cluster.
+    /// Returns the registration in effect for this validator. Fails if it is not in the cluster.
     pub(super) fn known(&self, key: PublicKeyBytes) -> anyhow::Result<ValidatorRegistration> {
         let known = self.registrations.get(&GroupKey(key)).copied();
         known.with_context(|| format!("{key} is not a validator in this cluster; see `phalanx cluster show`"))

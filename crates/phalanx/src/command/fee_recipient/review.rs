@@ -1,4 +1,4 @@
-//! Makes and checks a change of registrations before this node's shares sign it, for a file or for a suggestion.
+//! Builds and checks a registration change before this node's shares sign it, either for a file or for a suggestion.
 
 use std::collections::BTreeMap;
 
@@ -17,22 +17,22 @@ use super::holding::Holding;
 use crate::arguments::NodeFiles;
 use crate::arguments::values::GAS_LIMITS;
 
-/// What is to be signed. It must be the same at all operators.
+/// The new registrations to sign. They must be identical for all operators.
 #[derive(Default)]
 pub(in crate::command) struct Change {
     pub(in crate::command) messages: Vec<ValidatorRegistration>,
-    /// For a change of the gas limit alone: the timestamp of the registration from which each fee recipient was taken.
+    /// When only the gas limit changes: the timestamp of the registration from which each fee recipient was copied.
     pub(in crate::command) fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }
 
-/// What an operator has to see of a change.
+/// What the operator reviews before signing a registration change.
 pub(in crate::command) struct Review {
     /// Each distinct change, from old to new.
     pub(in crate::command) text: String,
-    /// Each validator's present registration, with its successor.
+    /// Each validator's current registration, paired with its replacement.
     pub(in crate::command) pairs: Vec<(ValidatorRegistration, ValidatorRegistration)>,
     pub(in crate::command) warnings: Vec<String>,
-    /// Whether it goes back to a former fee recipient, perhaps by mistake.
+    /// Whether the change reverts to a previous fee recipient, perhaps by mistake.
     pub(in crate::command) is_return: bool,
 }
 
@@ -44,7 +44,7 @@ pub(in crate::command) struct Fees<'a> {
 }
 
 impl<'a> Fees<'a> {
-    /// Warns of entries that do not count.
+    /// Reads the node's fee recipients and gas limits, and warns about ignored entries.
     pub(in crate::command) fn read(node: &NodeFiles, lock: &'a Lock) -> anyhow::Result<Fees<'a>> {
         let keys = cluster_files::key_table(lock, &node.lock_file)?;
         let holding = Holding::read(lock, &keys, node.overrides())?;
@@ -52,12 +52,13 @@ impl<'a> Fees<'a> {
         Ok(Fees { lock, holding, paid: fees::last_paid(&node.data()) })
     }
 
-    /// What holds for each validator.
+    /// Returns the registration in effect for each validator.
     pub(in crate::command) fn holding(&self) -> &BTreeMap<GroupKey, ValidatorRegistration> {
         &self.holding.registrations
     }
 
-    /// Gives these validators, or all if none is named, the values that are there.
+    /// Builds a change that applies the given fee recipient and gas limit, where set, to the `named` validators, or to all if `named` is
+    /// empty.
     pub(in crate::command) fn change(
         &self,
         named: &[GroupKey],
@@ -89,7 +90,8 @@ impl<'a> Fees<'a> {
         Ok(change)
     }
 
-    /// Refuses a change that must not be signed. An operator that `names_address` itself means it, also if it is a former one.
+    /// Reviews a change, and rejects it if it must not be signed. `names_address` means that this operator typed the address, so it is
+    /// intended even if it is a previous one.
     pub(in crate::command) fn review(&self, change: &Change, names_address: bool) -> anyhow::Result<Review> {
         let Fees { lock, holding, paid } = self;
         let messages = &change.messages;

@@ -84,8 +84,8 @@ fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::R
     fees.change(&named, arguments.fee_recipient, arguments.gas_limit.map(|gas| gas.0))
 }
 
-/// Shows the changes and asks for confirmation. The question is skipped with `--yes`, or if there is no terminal. But going back to a
-/// former fee recipient may be a mistake. So that change needs an answer or `--yes`, even without a terminal.
+/// Shows the changes and prompts for confirmation. The prompt is skipped with `--yes`, or if there is no terminal. But reverting to a
+/// previous fee recipient may be a mistake, so that change needs confirmation or `--yes` even without a terminal.
 fn confirm(review: &Review, has_yes_flag: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

@@ -25,18 +25,18 @@ use crate::{passphrase, terminal};
 
 const FORMAT: u64 = 1;
 
-/// The longest file of settings that is read.
+/// The maximum size of a settings file.
 const SETTINGS_BYTES: usize = 1 << 20;
 
 const PASSWORD_FLAG: &str = "--password-file";
 
-/// The fleet's own files. Its settings may have secrets, so the file is encrypted.
+/// The backup of the fleet's own files. It is encrypted, because the settings may contain secrets.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 struct FleetFile {
     format: u64,
     /// The text of `fleet.toml`.
     settings: String,
-    /// Every cluster of the fleet, with its number in the list of ports.
+    /// Every cluster in the fleet, with its number in the fleet's port list.
     clusters: BTreeMap<String, Option<u16>>,
 }
 
@@ -81,7 +81,7 @@ pub(super) fn backup(
     Ok(code)
 }
 
-/// The row of a command that says its result in its first line.
+/// Builds the row for a command whose first output line states its result.
 fn first_line(output: &Output) -> anyhow::Result<Row> {
     ensure!(output.status.success(), failure(output));
     let text = String::from_utf8_lossy(&output.stdout);
@@ -196,7 +196,7 @@ pub(super) fn restore(
     Ok(code)
 }
 
-/// The latest backup in each directory inside this one.
+/// Returns the latest backup in each subdirectory of `directory`.
 fn latest_of_nodes(directory: &Path) -> anyhow::Result<BTreeMap<String, PathBuf>> {
     let entries = fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))?;
     let mut found = BTreeMap::new();
@@ -208,7 +208,8 @@ fn latest_of_nodes(directory: &Path) -> anyhow::Result<BTreeMap<String, PathBuf>
     Ok(found)
 }
 
-/// The latest file with this ending. A copy may have lost its date, so the time in the name counts, which follows the second dash.
+/// Returns the latest file with this suffix. Copying may change a file's date, so this compares the timestamps that follow the second dash
+/// in the names.
 fn latest(directory: &Path, ending: &str) -> Option<PathBuf> {
     let dated = |entry: fs::DirEntry| {
         let name = entry.file_name().into_string().ok()?;
@@ -219,7 +220,7 @@ fn latest(directory: &Path, ending: &str) -> Option<PathBuf> {
     Some(path)
 }
 
-/// The passphrase that opens this file, and the file's content.
+/// Decrypts this file. Returns the passphrase that worked, and the contents.
 fn unlock(
     path: &Path,
     password_file: Option<&Path>,
@@ -237,7 +238,8 @@ fn unlock(
     Ok(opened.unwrap_or(Err(backup::Error::WrongPassphrase))?)
 }
 
-/// A setting of this machine always stays. The backup's others are added, unless they would change nodes that are here already.
+/// Merges the backup's settings into the fleet's. This machine's settings always win. The others are added, unless they would affect nodes
+/// that already exist here.
 fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> {
     let path = fleet_dir.join(fleet::SETTINGS);
     if path.symlink_metadata().is_err() {

@@ -1,4 +1,5 @@
-//! `phalanx fleet suggest` and `approve`: one screen and one question. Each cluster gets the checks and the consent of the single commands.
+//! `phalanx fleet suggest` and `approve`: one review screen and one prompt for many clusters. Each cluster gets the same checks and consent
+//! as with the single-cluster commands.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -20,7 +21,7 @@ use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
 
-/// The command for one cluster, with the settings of its node.
+/// A cluster's name, and the command resolved with the settings of that cluster's node.
 type Resolved = (String, anyhow::Result<Command>);
 
 pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
@@ -103,7 +104,7 @@ struct EarlierWork<'a> {
 }
 
 impl<'a> EarlierWork<'a> {
-    /// Returns what the operator has to approve in this cluster.
+    /// Records the state of this cluster's draft, and returns the suggestions that the operator still has to approve.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
             Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),
@@ -117,7 +118,7 @@ impl<'a> EarlierWork<'a> {
         Vec::new()
     }
 
-    /// Returns what the operator has to approve in this cluster.
+    /// Records the progress of this cluster's exit files, and returns the suggestions that the operator still has to approve.
     fn note_exit_files(
         &mut self,
         name: &'a str,
@@ -139,7 +140,7 @@ impl<'a> EarlierWork<'a> {
         Vec::new()
     }
 
-    /// Returns whether there was anything to tell.
+    /// Prints what earlier runs have already done. Returns true if anything was printed.
     fn print(&self) -> anyhow::Result<bool> {
         let groups = [
             (
@@ -171,7 +172,7 @@ impl<'a> EarlierWork<'a> {
     }
 }
 
-/// The operators stand in another order in each cluster, so a number may mean several people.
+/// Rejects an operator number that refers to different people in different clusters. Each cluster orders its operators differently.
 fn require_unambiguous(operator: &Operator, choice: &FleetChoice) -> anyhow::Result<()> {
     match operator {
         Operator::Number(number) => require_one_person(usize::from(*number), &status::nicknames(choice)?),
@@ -205,7 +206,7 @@ fn word_for(operator: &Operator) -> String {
     }
 }
 
-/// Has each node serve an invitation, and approves when the newcomer has used them all.
+/// Has each node serve an invitation, and approves the changes once the joining operator has used them all.
 fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) -> anyhow::Result<ExitCode> {
     newcomers::require_replaceable(file)?;
     require_unambiguous(leaving, choice)?;
@@ -335,7 +336,7 @@ struct Examined<'a> {
     summary: Summary,
 }
 
-/// Finds what can be approved in each cluster. One that fails is named, and stops no other.
+/// Finds what can be approved in each cluster. A cluster that fails is reported, and does not stop the others.
 fn examine<'a>(
     clusters: &'a [Resolved],
     mut find: impl FnMut(&'a str, &'a Command) -> anyhow::Result<Vec<CheckedSuggestion<'a>>>,
@@ -343,7 +344,7 @@ fn examine<'a>(
     let mut examine_one = |(cluster, command): &'a Resolved| -> anyhow::Result<Option<Examined<'a>>> {
         let command = command.as_ref().map_err(|error| anyhow::Error::msg(crate::errors::in_full(error)))?;
         let mut found = find(cluster, command)?;
-        // The screen sorts consequences by cluster, and could not tell two suggestions of one cluster apart.
+        // The screen groups consequences by cluster, so it could not distinguish two suggestions in one cluster.
         ensure!(
             found.len() <= 1,
             Explanation::new(format!("{} suggestions are waiting for approval in this cluster", found.len())).help(
@@ -365,7 +366,7 @@ fn examine<'a>(
     (all, outcome)
 }
 
-/// Shows all suggestions on one screen, asks once, and approves them.
+/// Shows all suggestions on one screen, prompts once, and approves them.
 fn decide(
     examined: Vec<Examined<'_>>,
     mut outcome: Outcome,
@@ -403,7 +404,7 @@ fn decide(
     } else {
         "Approve"
     };
-    // A habitual "yes" must not do for what cannot be undone, so each such word is asked for.
+    // A habitual "yes" must not approve something irreversible, so prompt for each distinct confirmation word.
     let mut words: BTreeMap<&str, usize> = BTreeMap::new();
     proposals.iter().for_each(|(_, proposal)| *words.entry(proposal.word()).or_default() += 1);
     if !yes {

@@ -1,4 +1,5 @@
-//! `phalanx fleet check` and `report`, and how a command runs at each node. Each node gets a process of its own, so a damaged directory stops no other.
+//! `phalanx fleet check` and `report`, and helpers that run a command for each node. Each node gets its own process, so a damaged directory
+//! does not affect the others.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -21,13 +22,13 @@ use crate::command::changes::nicknames::Nicknames;
 use crate::fleet::{Fleet, Member};
 use crate::settings::fleet::OF_ONE_NODE;
 
-/// How many nodes are examined at once. A check mostly waits for answers.
+/// How many nodes are checked concurrently. A check mostly waits for responses.
 const CHECKS_AT_ONCE: usize = 8;
 
-/// The share of the possible rewards that a healthy cluster earns.
+/// The fraction of the possible rewards that a healthy cluster earns.
 const HEALTHY_SHARE: f64 = 0.98;
 
-/// Does the work for each chosen member, so many at once.
+/// Runs `work` for each selected member of the fleet, on `threads` threads.
 pub(super) fn each(
     flags: &FleetFlags,
     threads: usize,
@@ -43,7 +44,7 @@ pub(super) fn each(
     Ok(at_once(&members, threads, row).into_iter().map(|(member, row)| (member.name.clone(), row)).collect())
 }
 
-/// Does the work for each cluster on so many threads, and shows the progress.
+/// Runs a job for each cluster on the given number of threads, and shows the progress.
 pub(super) fn at_once<C: Sync, T: Send>(
     clusters: &[C],
     threads: usize,
@@ -66,12 +67,12 @@ pub(super) fn at_once<C: Sync, T: Send>(
     done.into_inner().expect("no thread panics")
 }
 
-/// Runs this program for one node, with this text as its input.
+/// Runs `phalanx` for one node, with `input` as its standard input.
 pub(super) fn run_at(member: &Member, words: &[OsString], input: &str) -> anyhow::Result<Output> {
     run_with(member, words, input, None, |_| {})
 }
 
-/// This program with these words, for one node.
+/// Builds the command that runs `phalanx` with these arguments on one node's data directory.
 pub(super) fn command_at(member: &Member, words: &[OsString]) -> anyhow::Result<Command> {
     let mut command = Command::new(std::env::current_exe().context("cannot find the phalanx executable")?);
     for flag in OF_ONE_NODE {
@@ -81,7 +82,8 @@ pub(super) fn command_at(member: &Member, words: &[OsString]) -> anyhow::Result<
     Ok(command)
 }
 
-/// Runs this program for one node, with one more variable. `warn` gets each warning while the command still runs.
+/// Runs `phalanx` for one node, with an optional extra environment variable. `warn` receives each warning while the command is still
+/// running.
 pub(super) fn run_with(
     member: &Member,
     words: &[OsString],
@@ -114,7 +116,7 @@ pub(super) fn run_with(
     })
 }
 
-/// The command's lines that begin with this word in small or capital letters, without it.
+/// Returns the stderr lines that start with `word`, in lower or upper case, with that prefix removed.
 pub(super) fn said(output: &Output, word: &str) -> Vec<String> {
     let capitals = word.to_uppercase();
     let text = String::from_utf8_lossy(&output.stderr);
@@ -129,7 +131,7 @@ pub(super) fn failure(output: &Output) -> anyhow::Error {
     said(output, "help: ").into_iter().fold(Explanation::new(cause), Explanation::help).into()
 }
 
-/// What the command prints with `--json`, and its warnings.
+/// Runs a command with `--json` for one node, and returns its output and warnings.
 fn json_at(member: &Member, words: &[String]) -> anyhow::Result<(Value, Vec<String>)> {
     let words: Vec<OsString> = words.iter().map(OsString::from).chain(["--json".into()]).collect();
     let output = run_at(member, &words, "")?;
@@ -161,7 +163,7 @@ pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
     rows::show(rows, flags.json)
 }
 
-/// Findings mean the same if only their measurements and their nodes' directories differ.
+/// Converts a JSON finding into a cause. Findings that differ only in measurements or node directories count as the same cause.
 fn cause_of(finding: &Value, member: &Member, nicknames: &Nicknames) -> Cause {
     let [subject, text] =
         ["subject", "text"].map(|key| nicknames.apply(finding[key].as_str().unwrap_or_default()));
@@ -195,7 +197,7 @@ pub(super) fn report(flags: &FleetFlags, from: Option<Date>, to: Option<Date>) -
     rows::show_with_total(rows, flags.json, Some(rows::Total { text, json: serde_json::to_value(total)? }))
 }
 
-/// What validators have earned, and what they could have.
+/// The validators' actual and possible rewards.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct Sums {
     earned_gwei: i64,

@@ -1,4 +1,4 @@
-//! `phalanx fleet join`: runs `phalanx up` for each invitation, first until its number and then until its keys.
+//! `phalanx fleet join`: runs `phalanx up` twice for each invitation, first to get the verification code and then to create the keys.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::command::up::until::{self, Until};
 use crate::fleet::Fleet;
 use crate::terminal;
 
-/// How many nodes compute their number at once. Each takes 128 MiB for that.
+/// How many nodes compute their verification code concurrently. Each needs 128 MiB.
 const NUMBERS_AT_ONCE: usize = 4;
 
 pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow::Result<ExitCode> {
@@ -124,7 +124,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
     Ok(code)
 }
 
-/// Shows the terms of a cluster, and returns its number. One that the operator has confirmed before has none.
+/// Prints a cluster's parameters, and returns its verification code. Returns `None` if the operator has already confirmed this cluster.
 fn params_and_number(name: &str, output: &Output) -> anyhow::Result<Option<String>> {
     ensure!(output.status.success(), fronts::failure(output));
     let said = String::from_utf8_lossy(&output.stdout);

@@ -16,7 +16,7 @@ use crate::fleet::{Fleet, Member, Ports};
 use crate::settings::fleet::monitoring_address;
 use crate::terminal;
 
-/// How long a port of this machine may take to accept a connection.
+/// The timeout for connecting to a local port.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {
@@ -43,7 +43,7 @@ pub(super) fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The port on which a node really listens for peers.
+/// Returns the port on which a node actually listens for peers: its own setting, or else the port assigned by the fleet.
 fn port_for_peers(member: &Member, of_fleet: Ports) -> u16 {
     member.own_addresses_for_peers().first().unwrap_or(&of_fleet.peers()).port()
 }
@@ -94,7 +94,8 @@ pub(super) fn remove(fleet_dir: &Path, name: &str, yes: bool) -> anyhow::Result<
     Ok(ExitCode::SUCCESS)
 }
 
-/// A node that still waits for its beacon node has no open ledger, and one with other settings may have another port. So both are tried.
+/// Returns true if the node may be running. Tries both its monitoring port and its ledger, because a node that is waiting for its beacon
+/// node has no open ledger, and one with other settings may use another port.
 fn may_run(fleet: &Fleet, member: &Member) -> anyhow::Result<bool> {
     let address = monitoring_address(&member.directory, fleet.ports()?.get(&member.name).copied());
     if address.is_some_and(|address| TcpStream::connect_timeout(&address, TIMEOUT).is_ok()) {

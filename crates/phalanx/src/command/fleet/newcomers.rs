@@ -1,4 +1,4 @@
-//! What the operators and one newcomer exchange for many clusters: a file of invitations, and one number.
+//! What the operators exchange with someone who joins many clusters at once: a file of invitations, and a single verification code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,10 +9,11 @@ use setup::joining::{Invitation, fingerprint};
 
 use crate::{fleet, terminal};
 
-/// The longest file of invitations. One takes less than a kilobyte.
+/// The maximum size of an invitations file. One invitation is under a kilobyte.
 const MAX_BYTES: usize = 4 << 20;
 
-/// A message with invitations has somebody's text too, so only a file as [`write_invitations`] leaves it is replaced.
+/// Only allows overwriting a file in the format of [`write_invitations`]. A saved message with invitations also contains someone's own
+/// text.
 pub(super) fn require_replaceable(path: &Path) -> anyhow::Result<()> {
     super::require_replaceable(path, "invitations", |path| {
         read_text(path).is_ok_and(|text| as_written(&text).is_some())
@@ -25,7 +26,7 @@ pub(super) fn write_invitations(path: &Path, invitations: &BTreeMap<&str, String
     Ok(store::directory::replace_file(path, text.as_bytes(), 0o600)?)
 }
 
-/// No error has an invitation, which is a secret.
+/// Reads a file of invitations, keyed by cluster name. Errors never quote an invitation, because it is a secret.
 pub(super) fn read_invitations(path: &Path) -> anyhow::Result<BTreeMap<String, String>> {
     let text = read_text(path)?;
     if let Some(all) = as_written(&text) {
@@ -43,7 +44,7 @@ fn read_text(path: &Path) -> anyhow::Result<String> {
     Ok(cluster::text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)).into_owned())
 }
 
-/// The invitations, if the text has nothing but lines of a name and an invitation. There a name may even look like part of an invitation.
+/// Parses the invitations if every line is just a name and an invitation. In this format, a name may even look like part of an invitation.
 fn as_written(text: &str) -> Option<BTreeMap<String, String>> {
     let mut all = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
@@ -58,7 +59,8 @@ fn as_written(text: &str) -> Option<BTreeMap<String, String>> {
     if all.is_empty() { None } else { Some(all) }
 }
 
-/// Finds each invitation in a message as `phalanx up` does. Its cluster's name is the last word before it. An error has its line.
+/// Finds each invitation in a free-form message, as `phalanx up` does. The last word before an invitation is its cluster's name. An error
+/// includes the line number.
 fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, String)> {
     let starts: Vec<usize> =
         text.to_ascii_uppercase().match_indices(Invitation::PREFIX).map(|(start, _)| start).collect();
@@ -90,13 +92,13 @@ fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, Stri
     Ok(all)
 }
 
-/// The last word, without the marks of a quotation.
+/// Returns the last word, ignoring quotes and the `>` or `|` marks of quoted text.
 fn last_word(text: &str) -> &str {
     let is_mark = |letter: char| letter.is_whitespace() || ">|`\"'".contains(letter);
     text.split(is_mark).rfind(|word| !word.is_empty()).unwrap_or_default()
 }
 
-/// The number that stands for the numbers of these clusters, in any order. That of one cluster stays as it is.
+/// Combines several clusters' verification codes into one, regardless of their order. A single code is returned unchanged.
 pub(super) fn number(numbers: impl IntoIterator<Item = String>) -> Option<String> {
     let numbers: BTreeSet<String> = numbers.into_iter().map(|number| number.replace('-', " ")).collect();
     match numbers.len() {
@@ -107,7 +109,7 @@ pub(super) fn number(numbers: impl IntoIterator<Item = String>) -> Option<String
     }
 }
 
-/// What is shown before the question.
+/// Formats the verification code with instructions for comparing it, to be shown before the prompt.
 pub(super) fn comparison(number: &str, clusters: usize) -> String {
     format!(
         "This verification code covers the change and the joining operator's key in {}. All operators, including the joining \
@@ -116,7 +118,7 @@ pub(super) fn comparison(number: &str, clusters: usize) -> String {
     )
 }
 
-/// Refuses a number that was given in advance and is not the right one.
+/// Rejects a verification code that was given in advance and does not match.
 pub(super) fn require_same(given: &str, number: Option<&str>) -> anyhow::Result<()> {
     ensure!(
         number.is_some_and(|number| terminal::plain(number) == terminal::plain(given)),

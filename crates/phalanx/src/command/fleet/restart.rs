@@ -1,4 +1,4 @@
-//! `phalanx fleet restart`. A node that gets the signal to stop waits for a moment between two duties by itself.
+//! `phalanx fleet restart`. When signalled to stop, each node waits on its own for a gap between two duties.
 
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
@@ -17,10 +17,10 @@ use crate::command::config::IGNORES_LINES;
 use crate::environment::runtime;
 use crate::fleet::Member;
 
-/// How long a restarted node has to work again. Without its peers' word it waits two epochs.
+/// How long a restarted node may take to become healthy again. Without reports from its peers, it waits two epochs.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
-/// How long a restarted node has to answer at all.
+/// How long a restarted node may stay completely unresponsive.
 const SILENCE: Duration = Duration::from_secs(120);
 
 const NOT_RESTARTED: &str = "Not restarted";
@@ -57,7 +57,7 @@ fn left_alone(cause: impl Into<String>) -> Row {
     Row::failed(NOT_RESTARTED, cause)
 }
 
-/// A node may stop if it works, would start again, and is not needed by its cluster.
+/// Checks that a node can safely be stopped: it is healthy, would start again, and its cluster can do without it.
 fn may_stop(
     member: &Member,
     node: Result<Node, Row>,
@@ -74,7 +74,7 @@ fn may_stop(
             "`phalanx config check` failed: {error}. If you know that the node will start anyway, add --no-check"
         )));
     }
-    // The trial may have taken minutes, so the cluster's margin is asked for after it.
+    // The trial startup may have taken minutes, so query the cluster's margin after it.
     let (status, _) = runtime.block_on(node.query()).map_err(unreachable)?;
     if !status.is_working() || !node.can_be_spared(&status) {
         return Err(left_alone(
@@ -84,7 +84,7 @@ fn may_stop(
     Ok(node)
 }
 
-/// Root can read files that the node cannot, so the trial runs as the owner of the node's directory.
+/// Does a trial startup as the owner of the node's directory, because root can read files that the node cannot.
 fn try_start(member: &Member) -> anyhow::Result<()> {
     let mut command = fronts::command_at(member, &["config".into(), "check".into()])?;
     let directory = member.directory.metadata().context("cannot read the node's data directory")?;

@@ -1,4 +1,4 @@
-//! The output of the fleet's commands: one line for each cluster, the worst first, and one for each cause that several share.
+//! Formats the output of the fleet commands: one line per cluster, worst first, and one line per cause that several clusters share.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::fleet::{Member, same_key};
 use crate::terminal;
 
-/// How a cluster stands, the worst first.
+/// A cluster's health, ordered from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Level {
@@ -20,14 +20,14 @@ pub(super) enum Level {
     Good,
 }
 
-/// What a command has found at one node.
+/// A fleet command's result for one node.
 #[derive(Debug)]
 pub(super) struct Row {
     pub(super) level: Level,
     pub(super) text: String,
-    /// What is wrong, the worst first.
+    /// The node's problems, worst first.
     pub(super) causes: Vec<Cause>,
-    /// What the command for one node prints with `--json`.
+    /// The `--json` output of the single-node command.
     pub(super) details: Value,
 }
 
@@ -46,10 +46,10 @@ impl Row {
     }
 }
 
-/// Something that is wrong, with its remedy.
+/// A problem found at a node, with its fix.
 #[derive(Clone, Debug)]
 pub(super) struct Cause {
-    /// It is the same in all clusters that have this cause, also where their texts differ in a count or a time.
+    /// The key that groups this cause across clusters. It is equal even if their texts differ in a count or a time.
     pub(super) meaning: String,
     pub(super) text: String,
 }
@@ -60,7 +60,7 @@ impl From<String> for Cause {
     }
 }
 
-/// The text without its counts and measurements, and without the plural that they cause. The number of an operator stays.
+/// Strips counts, measurements and plural endings from `text`, so that similar messages compare equal. Operator numbers are kept.
 pub(super) fn without_counts(text: &str) -> String {
     let mut kept = Vec::new();
     let mut previous = "";
@@ -75,7 +75,7 @@ pub(super) fn without_counts(text: &str) -> String {
     kept.join(" ")
 }
 
-/// Why no command touches a member.
+/// The reason why all fleet commands skip a member.
 pub(super) struct Rejection {
     title: &'static str,
     pub(super) why: String,
@@ -87,7 +87,7 @@ impl Rejection {
     }
 }
 
-/// The members that no command touches.
+/// Returns the members that all fleet commands skip, such as those with a missing directory or a duplicate identity key.
 pub(super) fn rejections(all: &[Member]) -> BTreeMap<String, Rejection> {
     let mut rejections = BTreeMap::new();
     let mut by_key: BTreeMap<_, Vec<&str>> = BTreeMap::new();
@@ -111,7 +111,7 @@ pub(super) fn rejections(all: &[Member]) -> BTreeMap<String, Rejection> {
     rejections
 }
 
-/// Says on a terminal, or else in a line, that one more cluster is done.
+/// Shows how many clusters are done: updated in place on a terminal, and otherwise as a new line.
 pub(super) fn show_progress(done: usize, all: usize) {
     if std::io::stderr().is_terminal() {
         eprint!("\r{done} of {all} clusters{}", if done == all { "\r\x1b[K" } else { "" })
@@ -120,21 +120,21 @@ pub(super) fn show_progress(done: usize, all: usize) {
     }
 }
 
-/// The sum of all rows.
+/// The total over all rows, as text and as JSON.
 pub(super) struct Total {
     pub(super) text: String,
     pub(super) json: Value,
 }
 
-/// A cause that several clusters have.
+/// A cause shared by several clusters.
 struct Shared<'a> {
-    /// The cause as the first of them has it.
+    /// The cause as reported by the first of these clusters.
     first: &'a Cause,
     clusters: Vec<&'a str>,
     are_texts_equal: bool,
 }
 
-/// Prints the rows. The exit code is 1 if one of them is wrong.
+/// Prints the rows. The exit code is 1 if any row is a failure.
 pub(super) fn show(rows: Vec<(String, Row)>, as_json: bool) -> anyhow::Result<ExitCode> {
     show_with_total(rows, as_json, None)
 }
@@ -164,7 +164,7 @@ pub(super) fn show_with_total(
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// They come in the order of the rows and their causes, so the worst is first.
+/// Returns the causes that several clusters share. They keep the order of the rows and their causes, so the worst comes first.
 fn shared_causes(rows: &[(String, Row)]) -> Vec<Shared<'_>> {
     let mut all: Vec<Shared<'_>> = Vec::new();
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
@@ -220,7 +220,7 @@ fn page(rows: &[(String, Row)], shared: &[Shared<'_>]) -> String {
     parts.join("\n\n")
 }
 
-/// A cluster's line, and one more for each further cause that it has alone.
+/// Formats a cluster's line, plus one line for each further cause that no other cluster shares.
 fn lines_of(name: &str, row: &Row, shared: &[Shared<'_>], width: usize) -> Vec<String> {
     let level = match row.level {
         Level::Wrong => "FAIL",

@@ -1,4 +1,5 @@
-//! The screen on which an operator approves changes of many clusters. Each consequence stands once, and an exception names its clusters.
+//! The screen on which an operator approves changes to many clusters. Each consequence appears once, and one that does not apply everywhere
+//! lists its clusters.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +8,14 @@ use cluster::words::count;
 use crate::command::changes::{Consequence, Summary};
 use crate::terminal;
 
-/// A consequence, and where it follows.
+/// A consequence, and the clusters to which it applies.
 struct Shared<'a> {
     meaning: &'a str,
     clusters: Vec<&'a str>,
     validators: Option<usize>,
 }
 
-/// Each kind of change with its clusters, and below it its consequences.
+/// Formats the approval screen: each kind of change with its clusters, followed by its consequences.
 pub(super) fn page(all: &[(&str, Summary)]) -> String {
     let mut by_kind: BTreeMap<&str, Vec<(&str, &[Consequence])>> = BTreeMap::new();
     for (name, summary) in all {
@@ -35,7 +36,7 @@ pub(super) fn page(all: &[(&str, Summary)]) -> String {
                 None => by_clusters.push((shared.clusters, vec![line])),
             }
         }
-        // The rarest consequence comes last, where it stands right above the question.
+        // The rarest consequence comes last, right above the prompt.
         by_clusters.sort_by_key(|(clusters, _)| std::cmp::Reverse(clusters.len()));
         for (clusters, lines) in by_clusters {
             sections.push(format!("{}{}", heading(&clusters, &names), lines.join("\n")));
@@ -44,7 +45,7 @@ pub(super) fn page(all: &[(&str, Summary)]) -> String {
     sections.join("\n\n")
 }
 
-/// The distinct consequences, in the order in which they first come.
+/// Collects the distinct consequences, in order of first appearance.
 fn gather<'a>(clusters: &[(&'a str, &'a [Consequence])]) -> Vec<Shared<'a>> {
     let mut all: Vec<Shared<'a>> = Vec::new();
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
@@ -66,7 +67,7 @@ fn gather<'a>(clusters: &[(&'a str, &'a [Consequence])]) -> Vec<Shared<'a>> {
     all
 }
 
-/// Names these among all clusters in the shortest way. What holds for all needs no heading.
+/// Returns the shortest heading that identifies `clusters` among `all`. The heading is empty if that is all of them.
 fn heading(clusters: &[&str], all: &[&str]) -> String {
     let others: Vec<&str> = all.iter().copied().filter(|name| !clusters.contains(name)).collect();
     if others.is_empty() {

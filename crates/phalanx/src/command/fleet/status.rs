@@ -1,4 +1,4 @@
-//! `phalanx fleet status`: asks all nodes at once, in this process.
+//! `phalanx fleet status`: queries all nodes concurrently, from this process.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -19,13 +19,13 @@ use crate::fleet::{Fleet, Member};
 use crate::settings::fleet::monitoring_address;
 use crate::terminal;
 
-/// How long a node has for its answer. One that hangs must not hold up the others' lines.
+/// The timeout for a node's response. A hanging node must not delay the output for the others.
 const TIMEOUT: Duration = Duration::from_millis(1_200);
 
-/// The longest lock that is read.
+/// The maximum size of a cluster lock file.
 const LOCK_BYTES: usize = 256 << 20;
 
-/// As much of a lock as these commands need. Reading all of it takes seconds for thousands of validators.
+/// The few fields of a lock that the fleet commands need. Reading the whole lock takes seconds with thousands of validators.
 #[derive(Clone, Copy, Deserialize)]
 struct LockHead {
     lock_hash: Root,
@@ -37,7 +37,7 @@ struct DefinitionHead {
     threshold: usize,
 }
 
-/// A node that can be asked.
+/// A fleet node whose status can be queried.
 #[derive(Clone, Copy)]
 pub(super) struct Node {
     address: SocketAddr,
@@ -45,7 +45,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// The nodes that a command is about, or why one cannot be asked.
+    /// Returns the selected members, each with its node or the reason why it cannot be queried.
     pub(super) fn all(choice: &FleetChoice) -> anyhow::Result<Vec<(Member, Result<Node, Row>)>> {
         let fleet = Fleet::open(&choice.fleet_dir)?;
         let ports = fleet.ports()?;
@@ -99,7 +99,7 @@ impl Node {
         Ok(Node { address, lock })
     }
 
-    /// The node's status, if the node that answers has this directory's lock. The JSON is as it came.
+    /// Fetches the node's status, and checks that the responding node has this directory's lock. Also returns the raw JSON.
     pub(super) async fn query(self) -> StatusResult {
         let requested = async {
             match setup::monitoring::fetch_status(self.address).await {
@@ -134,7 +134,7 @@ impl Node {
         }
     }
 
-    /// Whether a threshold of other nodes can sign.
+    /// Returns true if a threshold of the other nodes can sign without this one.
     pub(super) fn can_be_spared(self, status: &NodeStatus) -> bool {
         // The first releases do not report how many nodes are needed.
         let me = status.peers.iter().position(|peer| peer.is_me).unwrap_or(usize::MAX);
@@ -142,7 +142,7 @@ impl Node {
     }
 }
 
-/// What a node has told, or why it has not.
+/// A node's status with its raw JSON, or a row that explains why there is none.
 pub(super) type StatusResult = Result<(NodeStatus, serde_json::Value), Row>;
 
 fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, StatusResult)>> {
@@ -158,7 +158,7 @@ fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, StatusResult)>
     Ok(responses)
 }
 
-/// The operators of each cluster whose node answers.
+/// Returns the operators' nicknames for each cluster whose node responds.
 pub(super) fn nicknames(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, Nicknames>> {
     let mut all = BTreeMap::new();
     for (name, response) in query_all(choice)? {
@@ -230,7 +230,7 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     Cause { meaning: format!("{}{progress}", rows::without_counts(&title)), text }
 }
 
-/// Release 0.6.0 and earlier ones tell the stage only in these words.
+/// Returns a change's stage. Releases up to 0.6.0 report it only in the state text.
 fn stage_of(change: &Change) -> ChangeStage {
     match change.stage {
         ChangeStage::Other if change.state.ends_with("collect the files") => ChangeStage::Collection,

@@ -1,4 +1,5 @@
-//! The key shares from before a change of the cluster: `phalanx keys drop-former`, and which of them are converted with the present ones.
+//! Handles the key shares from before a cluster change: implements `phalanx keys drop-former`, and finds the old keystores to convert along
+//! with the current ones.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,8 +16,8 @@ use crate::arguments::{KeysDropFormer, NodeFiles};
 use crate::environment::runtime;
 use crate::terminal;
 
-/// The directories of the node's former keystores. They must not keep a passphrase that the
-/// operator gives up, nor password files that it wants gone.
+/// Returns the directories of the node's old keystores. They are converted too, so that they do not keep a retired passphrase or unwanted
+/// password files.
 pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     // Keystores can be converted without a node.
     let Ok(lock) = node.lock() else { return Ok(Vec::new()) };
@@ -24,7 +25,7 @@ pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     Ok(old_shares.filter(|directory| custody::has_keystores(directory)).collect())
 }
 
-/// Shows what is known of the present key shares, asks, and deletes the former ones.
+/// Shows what is known about the current key shares, prompts for confirmation, and deletes the old ones.
 pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     let data = arguments.node.data();
@@ -80,13 +81,14 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
         terminal::confirm("Delete them?", "delete")?;
     }
     old_shares.iter().try_for_each(OldShares::delete)?;
-    // A backup from before the switch has the former shares too, and may be the only one of the present shares.
+    // A backup from before the key rotation also contains the old shares, but may be the only backup of the current ones.
     let first = if is_member { "Run `phalanx backup`. Then" } else { "Now" };
     terminal::say(&format!("Deleted the old key shares. {first} destroy all {copies}."))?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// A node that was off during a change still has its ended shares in the place of current ones. Its operator must not think them deleted.
+/// Fails if the node's current key shares have been replaced, as happens when it was offline during a change. Its operator must not believe
+/// that those shares were deleted.
 fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::Result<()> {
     let data = arguments.node.data();
     if !store::ledger_setup::exists(&data.path(names::REPLACEMENT_PROOFS))? {

@@ -1,4 +1,4 @@
-//! The lines and the signals that reach the prompt of a rehearsal, which shares its terminal with the commands that it runs.
+//! Reads input lines and signals for the rehearsal prompt, which shares its terminal with the commands that it runs.
 
 #![allow(unsafe_code, reason = "signal handlers are set through the C library")]
 
@@ -13,8 +13,8 @@ use anyhow::{Context, ensure};
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 static IS_ENDED: AtomicBool = AtomicBool::new(false);
 
-/// Starts to note signals. A handler of its own notes Ctrl-C before the command that got it too is seen to end. The runtime would
-/// report it later, when it would be taken for a Ctrl-C at the prompt.
+/// Installs the signal handlers. A dedicated handler records Ctrl-C before the child command, which receives it too, is seen to exit. The
+/// async runtime would report it later, and it would be mistaken for a Ctrl-C at the prompt.
 pub(super) fn listen() -> anyhow::Result<()> {
     extern "C" fn note(signal: libc::c_int) {
         (if signal == libc::SIGINT { &IS_INTERRUPTED } else { &IS_ENDED }).store(true, Ordering::SeqCst);
@@ -32,12 +32,13 @@ pub(super) fn take_interrupt() -> bool {
     IS_INTERRUPTED.swap(false, Ordering::SeqCst)
 }
 
-/// Whether another signal has asked the process to end, or its terminal has gone.
+/// Returns true if a signal other than Ctrl-C has requested termination, or the terminal has closed.
 pub(super) fn is_ended() -> bool {
     IS_ENDED.load(Ordering::SeqCst)
 }
 
-/// Reads one line in the background, or `None` at the end of the input. It reads no further, since that may be a command's answer.
+/// Reads one line on a background thread, which yields `None` at end of input. It never reads ahead, because later input may be meant for a
+/// command's prompt.
 pub(super) fn read_line() -> anyhow::Result<JoinHandle<Option<String>>> {
     let input = io::stdin().as_fd().try_clone_to_owned().context("cannot read standard input")?;
     let mut input = File::from(input);

@@ -1,4 +1,4 @@
-//! What a line at the prompt of a rehearsal means. It refuses all that could reach a real node, its files or its chain.
+//! Parses a line typed at the rehearsal prompt. Rejects anything that could reach a real node, its files or its chain.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,8 @@ use error_help::Explanation;
 use super::relays;
 use crate::errors::Help;
 
-/// The commands that make keys or start a service. Keys would be deleted with the rehearsal, and services take real ports.
+/// The commands that a rehearsal forbids, because they create keys or start a service. Keys would be deleted with the rehearsal, and
+/// services bind real ports.
 const OUTSIDE: [&[&str]; 9] = [
     &["up"],
     &["run"],
@@ -22,17 +23,17 @@ const OUTSIDE: [&[&str]; 9] = [
     &["rehearsal", "chain"],
 ];
 
-/// The stages that come without anybody's doing.
+/// The validator stages that the user can wait for, because they are reached without any action.
 const AWAITED: [Stage; 5] =
     [Stage::Activating, Stage::Active, Stage::Exiting, Stage::Exited, Stage::Withdrawn];
 
 const NAME_A_VALIDATOR: &str = "specify a validator index, as in `slash 8`; see `phalanx validators`";
 
-/// Operators are named by their numbers.
+/// A parsed line from the rehearsal prompt. Operators are identified by number.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line {
     Empty,
-    /// A command of the program on an operator's machine, perhaps with a file there for its output.
+    /// Run a `phalanx` command on an operator's machine, optionally redirecting its output to a file there.
     Command {
         operator: u8,
         words: Vec<String>,
@@ -41,23 +42,23 @@ pub(super) enum Line {
     Start(u8),
     Stop(u8),
     Log(u8),
-    /// The reader's machine loses its disk.
+    /// Simulate the loss of the disk on the user's machine.
     Lose,
-    /// Another signer gets the validator with this index slashed.
+    /// Simulate another signer getting the validator with this index slashed.
     Slash(u64),
-    /// Until the validators have this stage.
+    /// Wait until the validators reach this stage.
     WaitFor(Stage),
-    /// For so many epochs.
+    /// Wait for this many epochs.
     Wait(u8),
     Relays,
-    /// The Gloas fork comes as soon as the nodes can follow.
+    /// Schedule the Gloas fork for as soon as the nodes can follow it.
     Fork,
     Help,
     Quit,
 }
 
 impl Line {
-    /// `chain` has the addresses of the rehearsal's beacon nodes, which are the only ones that a command may name.
+    /// Parses a line. `chain` holds the addresses of the rehearsal's beacon nodes, which are the only addresses that a command may use.
     pub(super) fn parse(text: &str, chain: &[SocketAddr]) -> anyhow::Result<Line> {
         let words: Vec<&str> = text.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
         Ok(match words[..] {
@@ -80,7 +81,7 @@ impl Line {
             ["fork"] => Line::Fork,
             ["help"] => Line::Help,
             ["quit"] => Line::Quit,
-            // It confirms an exit, and must not end the rehearsal if it comes after the question has gone.
+            // `exit` is the word that confirms a validator exit. It must not end the rehearsal if it is typed after that prompt has gone.
             ["exit"] => {
                 bail!(
                     "type `quit` to end the rehearsal, or `phalanx suggest exit --all` to exit the validators"
@@ -135,7 +136,8 @@ fn command(operator: u8, words: &[&str], chain: &[SocketAddr]) -> anyhow::Result
     Ok(Line::Command { operator, words: arguments, output: output.map(str::to_owned) })
 }
 
-/// What the program gets for these words.
+/// Converts the typed words into program arguments. Redirects builder URLs to the rehearsal's chain, and rejects outside paths and
+/// addresses.
 fn arguments(words: &[&str], chain: &[SocketAddr]) -> anyhow::Result<Vec<String>> {
     let suggests_builders = words.contains(&"suggest") && words.contains(&"builders");
     let mut arguments = Vec::new();
@@ -160,7 +162,8 @@ fn require_inside(word: &str, chain: &[SocketAddr]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Every address of a service has a colon. An empty value and `null` would bring back a default, which is a real node's.
+/// Returns true if `part` cannot refer to anything outside the rehearsal. Every service address contains a colon, so plain words are safe.
+/// An empty value or `null` would restore a default, which belongs to a real node.
 fn stays_inside(part: &str, chain: &[SocketAddr]) -> bool {
     let is_plain = part.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
     let is_unset = part.is_empty() || part.eq_ignore_ascii_case("null");

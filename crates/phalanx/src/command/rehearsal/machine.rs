@@ -18,10 +18,11 @@ use super::process::Process;
 
 const NODE_LOG: &str = "node.log";
 
-/// The variables that only change how output looks. All others may name a real node, its beacon node or a proxy.
+/// The environment variables that child commands inherit, which only affect how output looks. Any other might point to a real node, its
+/// beacon node or a proxy.
 const INHERITED: [&str; 4] = ["TERM", "COLUMNS", "NO_COLOR", "LANG"];
 
-/// This program with none of the reader's settings.
+/// Builds a command that runs `phalanx` in `directory`, without any of the user's settings.
 pub(super) fn program(directory: &Path) -> anyhow::Result<Command> {
     let mut command = Command::new(std::env::current_exe().context("cannot find the phalanx executable")?);
     command.current_dir(directory).env_clear();
@@ -29,7 +30,7 @@ pub(super) fn program(directory: &Path) -> anyhow::Result<Command> {
     Ok(command)
 }
 
-/// Starts a command that leaves the terminal alone, and adds its output to a file.
+/// Starts a command that does not use the terminal, and appends its output to `log`.
 pub(super) fn in_background(mut command: Command, log: &Path) -> anyhow::Result<Process> {
     let cannot_write = || format!("cannot write {}", log.display());
     let file = File::options().append(true).create(true).open(log).with_context(cannot_write)?;
@@ -38,7 +39,7 @@ pub(super) fn in_background(mut command: Command, log: &Path) -> anyhow::Result<
     Process::start(command.process_group(0))
 }
 
-/// The last lines of a log. A missing one has none.
+/// Returns the last `count` lines of a log, or an empty string if the log is missing.
 pub(super) fn last_lines(log: &Path, count: usize) -> String {
     let text = fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
@@ -46,20 +47,20 @@ pub(super) fn last_lines(log: &Path, count: usize) -> String {
 }
 
 pub(super) struct Machine {
-    /// Where its operator types commands.
+    /// The directory in which this machine's commands run.
     pub(super) home: PathBuf,
     pub(super) nickname: String,
     pub(super) beacon_node: SocketAddr,
     pub(super) peers: SocketAddr,
     pub(super) monitoring: SocketAddr,
-    /// What a newcomer adds to `phalanx up`: its invitation, and later the number that it confirms.
+    /// The extra arguments that a joining operator passes to `phalanx up`: the invitation, and later the confirmed verification code.
     pub(super) joining: Vec<String>,
     pub(super) node: Option<Process>,
 }
 
 impl Machine {
-    /// A command on this machine. The addresses are variables, because a file would be gone after the machine is lost, and the
-    /// defaults are those of a real node.
+    /// Builds a `phalanx` command for this machine. Its addresses are passed as environment variables, because a file would not survive the
+    /// simulated disk loss, and the defaults belong to a real node.
     pub(super) fn command(&self, words: &[impl AsRef<str>]) -> anyhow::Result<Command> {
         let mut command = program(&self.home)?;
         command.args(words.iter().map(AsRef::as_ref)).envs([
@@ -80,7 +81,7 @@ impl Machine {
         Ok(command)
     }
 
-    /// Starts the node with these further flags.
+    /// Starts the node with these extra flags.
     pub(super) fn start(&mut self, flags: &[&str]) -> anyhow::Result<()> {
         ensure!(self.node.is_none(), "that node is already running");
         if self.joining.is_empty() {
@@ -112,7 +113,7 @@ impl Machine {
         self.home.join(NODE_LOG)
     }
 
-    /// The node's lock with its suggestions. `None` before it has joined, and after it has left or was lost.
+    /// Returns the node's lock and suggestions, or `None` if it has not joined yet, has left, or was lost.
     pub(super) fn membership(&self) -> Option<(Arc<cluster::Lock>, StoredPool)> {
         let lock = Arc::new(cluster_files::load_lock(&self.data().join(names::LOCK)).ok()?);
         if self.data_directory().node_state().has_left(lock.lock_hash) {

@@ -1,4 +1,4 @@
-//! Plays the other operators of a rehearsal. They type the commands that people would, on their own machines.
+//! Simulates the other operators of a rehearsal. They run the same commands as people would, each on their own machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,24 +12,24 @@ use super::machine::{self, Machine};
 use super::process::Process;
 use super::scene::Scene;
 
-/// The pause between two looks at the nodes' files. A look verifies the signatures of all suggestions.
+/// The interval at which the nodes' files are polled. Each poll verifies the signatures of all suggestions.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause of an operator whose command has failed. The cause mostly passes, as a conflict with another suggestion does.
+/// The backoff after a simulated operator's command fails. The cause is usually transient, such as a conflict with another suggestion.
 const RETRY: Duration = Duration::from_secs(5);
 
 const ERRAND_LOG: &str = "command.log";
 const PASSPHRASE: &str = "passphrase";
 
-/// A command that an operator has typed.
+/// A command that a simulated operator is running.
 struct Errand {
     process: Process,
-    /// What it is for, as a verb with its object.
+    /// The command's purpose, as a verb phrase for messages.
     purpose: String,
-    /// What the reader is told when it has worked.
+    /// The message shown to the user when the command succeeds.
     success: Option<String>,
 }
 
-/// What the operator of one machine is doing.
+/// The state of one machine's simulated operator.
 #[derive(Default)]
 struct Operator {
     errand: Option<Errand>,
@@ -40,19 +40,19 @@ struct Operator {
 
 #[derive(Default)]
 pub(super) struct Others {
-    /// By the position of their machines.
+    /// The simulated operators, keyed by the position of their machine.
     operators: BTreeMap<usize, Operator>,
-    /// The invitations that a newcomer has taken.
+    /// The invitations that a simulated joining operator has already used.
     invitations: BTreeSet<String>,
     looked_at: Option<Instant>,
-    /// What the reader has not been told yet.
+    /// Updates that have not been shown to the user yet.
     pub(super) updates: Vec<String>,
-    /// What the reader needs to answer a question that may be on the screen.
+    /// Simulated phone calls with the verification code, which the user needs for a prompt that may be on screen.
     pub(super) calls: Vec<String>,
 }
 
 impl Others {
-    /// Lets every operator take its next step. It waits for nothing.
+    /// Advances every simulated operator by one step, without blocking.
     pub(super) fn play(&mut self, scene: &mut Scene) -> anyhow::Result<()> {
         if self.looked_at.is_some_and(|then| then.elapsed() < POLL_INTERVAL) {
             return Ok(());
@@ -97,7 +97,7 @@ impl Others {
 }
 
 impl Operator {
-    /// Returns what there is to tell. An operator whose node is stopped is away.
+    /// Advances this operator by one step, and returns any update for the user. An operator whose node is stopped starts no commands.
     fn act(&mut self, machine: &Machine) -> anyhow::Result<Option<String>> {
         let Some(errand) = &mut self.errand else {
             if machine.node.is_some() && self.rests_until.is_none_or(|end| end <= Instant::now()) {
@@ -116,7 +116,7 @@ impl Operator {
             self.rests_until = Some(Instant::now() + RETRY);
             let why = machine::last_lines(&machine.home.join(ERRAND_LOG), 1);
             self.failures += 1;
-            // One failure is no news: the others may have carried the suggestion out meanwhile.
+            // A single failure is not worth reporting: the others may have completed the suggestion in the meantime.
             if self.failures == 2 {
                 Some(format!("{} failed to {} and will keep trying: {why}", machine.nickname, errand.purpose))
             } else {
@@ -128,7 +128,7 @@ impl Operator {
     }
 }
 
-/// Starts the command that the node waits for, if there is one.
+/// Starts the command that this machine's node is waiting for its operator to run, if any.
 fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     let Some((lock, stored)) = machine.membership() else { return Ok(None) };
     let pool = &stored.pool;
@@ -150,7 +150,7 @@ fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     Ok(Some(Errand { process: back_up(machine)?, purpose: "make a backup".to_owned(), success: None }))
 }
 
-/// Starts `phalanx backup`. The reader's node advises against a deposit until all operators have one.
+/// Starts `phalanx backup`. The user's node advises against depositing until every operator has a backup.
 pub(super) fn back_up(machine: &Machine) -> anyhow::Result<Process> {
     let file = machine.home.join(PASSPHRASE);
     fs::write(&file, "only for a rehearsal").with_context(|| format!("cannot write {}", file.display()))?;
@@ -162,7 +162,7 @@ fn invitation(machine: &Machine) -> Option<String> {
     PendingInvitation::unused(&machine.membership()?.1)?.line
 }
 
-/// The number in the advice to run `phalanx up` again with `--accept-terms`.
+/// Extracts the verification code from the log's advice to rerun `phalanx up` with `--accept-terms`.
 fn number_in(log: &str) -> Option<&str> {
     let after = log.split("--accept-terms ").skip(1);
     let mut numbers = after.filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit() && c != '-').next());

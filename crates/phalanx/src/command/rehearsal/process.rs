@@ -1,4 +1,4 @@
-//! Processes that do not outlive the rehearsal.
+//! Child processes that cannot outlive the rehearsal.
 
 #![allow(unsafe_code, reason = "a child is tied to its parent through the C library")]
 
@@ -10,14 +10,14 @@ use anyhow::Context;
 pub(super) struct Process(Child);
 
 impl Process {
-    /// Must be called on the main thread: Linux kills the child when the thread ends that has started it.
+    /// Spawns the child. Must be called on the main thread, because Linux kills the child when the thread that spawned it exits.
     pub(super) fn start(command: &mut Command) -> anyhow::Result<Process> {
         end_with_this_process(command);
         let child = command.spawn();
         child.map(Process).with_context(|| format!("cannot start {}", command.get_program().display()))
     }
 
-    /// How it has ended, or `None` while it runs.
+    /// Returns the child's exit status, or `None` while it is running.
     pub(super) fn ended(&mut self) -> Option<ExitStatus> {
         self.0.try_wait().ok().flatten()
     }
@@ -31,7 +31,8 @@ impl Drop for Process {
     }
 }
 
-/// After SIGKILL or a panic nothing is dropped, so the kernel has to end the child. That outlasts a node's restart of itself.
+/// Makes the kernel kill the child when this process dies, because no destructor runs after SIGKILL or a panic. The setting persists when a
+/// node restarts itself.
 #[cfg(target_os = "linux")]
 fn end_with_this_process(command: &mut Command) {
     use std::io::{Error, ErrorKind};

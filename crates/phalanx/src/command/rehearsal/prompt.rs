@@ -1,6 +1,6 @@
-//! `phalanx rehearsal start`: the prompt at which the reader is one operator of a running cluster.
+//! `phalanx rehearsal start`: an interactive prompt at which the user plays one operator of a running cluster.
 //!
-//! It is no shell, because a shell reads the user's files and variables, which may name a real node.
+//! It is not a shell, because a shell reads the user's files and environment variables, which may point to a real node.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -26,14 +26,14 @@ use crate::terminal;
 const PROMPT: &str = "rehearsal> ";
 const LOG_LINES: usize = 20;
 
-/// The pause between two looks at a command or at the keyboard.
+/// The interval for polling a running command or the keyboard.
 const GLANCE: Duration = Duration::from_millis(25);
-/// The pause between two questions to a node or to the chain.
+/// The interval for polling a node or the chain.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long the prompt waits for starting nodes. After that `phalanx status` tells the reader what they lack.
+/// How long the prompt waits for the nodes to start. After that, `phalanx status` shows the user what they are missing.
 const WARM_UP: Duration = Duration::from_secs(20);
 
-/// Runs a rehearsal until the reader leaves it.
+/// Runs a rehearsal until the user quits.
 pub(super) fn run(pace: RehearsalPace) -> anyhow::Result<ExitCode> {
     keyboard::listen()?;
     terminal::say("Starting a local chain and a four-node cluster.")?;
@@ -57,12 +57,12 @@ pub(super) fn run(pace: RehearsalPace) -> anyhow::Result<ExitCode> {
 struct Prompt {
     others: Others,
     scene: Scene,
-    /// What the reader knows of the chain.
+    /// The state of the chain as last reported to the user.
     reported: Verdict,
 }
 
 impl Prompt {
-    /// Returns `false` if a signal came first.
+    /// Backs up the other operators' nodes, and starts all nodes. Returns `false` if interrupted by a signal.
     fn start_all(&mut self) -> anyhow::Result<bool> {
         // One after the other, because each takes 256 MiB. One that fails is tried again when the node runs.
         for position in 1..self.scene.machines.len() {
@@ -99,7 +99,8 @@ impl Prompt {
         Ok(())
     }
 
-    /// The next line, or `None` if the reader leaves. News wait for the prompt, so that they do not cut into what is being typed.
+    /// Reads the next line, or returns `None` if the user quits. Updates are held until the next prompt, so that they do not interrupt
+    /// typing.
     fn prompt(&mut self) -> anyhow::Result<Option<String>> {
         self.print_updates()?;
         let mut output = std::io::stdout();
@@ -168,7 +169,7 @@ impl Prompt {
         }
     }
 
-    /// Runs a command at this terminal.
+    /// Runs a command on an operator's machine, attached to this terminal.
     fn command(&mut self, operator: u8, words: &[String], output: Option<String>) -> anyhow::Result<()> {
         let machine = &self.scene.machines[self.scene.find(operator)?];
         let mut command = machine.command(words)?;
@@ -222,7 +223,7 @@ impl Prompt {
         Ok(())
     }
 
-    /// Tells the news until the chain's verdict fulfils the condition. Returns `false` if a signal came first.
+    /// Prints updates until the chain's verdict satisfies `has_come`. Returns `false` if interrupted by a signal.
     fn wait(&mut self, has_come: impl Fn(&Verdict) -> anyhow::Result<bool>) -> anyhow::Result<bool> {
         terminal::say("Press Ctrl-C to stop waiting.")?;
         self.until(POLL_INTERVAL, |prompt| {
@@ -231,7 +232,7 @@ impl Prompt {
         })
     }
 
-    /// The status of a node that was just started, or `None` while it does not answer.
+    /// Returns the status of a node that was just started, or `None` if it is not responding yet.
     fn status(&mut self, position: usize) -> anyhow::Result<Option<NodeStatus>> {
         let machine = &mut self.scene.machines[position];
         if machine.node.as_mut().is_none_or(|node| node.ended().is_some()) {
@@ -240,7 +241,7 @@ impl Prompt {
         Ok(self.scene.runtime.block_on(setup::monitoring::fetch_status(machine.monitoring)).ok())
     }
 
-    /// Plays the others until the condition holds. Returns `false` if a signal came first.
+    /// Keeps simulating the other operators until the condition holds. Returns `false` if interrupted by a signal.
     fn until(
         &mut self,
         delay: Duration,

@@ -1,7 +1,7 @@
-//! The relays that a rehearsal plays.
+//! The MEV relays that a rehearsal simulates.
 //!
-//! The prompt replaces the address of each suggested builder with one on the rehearsal's chain. So the cluster's list never has an address
-//! at which a node or a command could reach a real relay, or the MEV-Boost of a real node on this machine.
+//! The prompt replaces each suggested builder's URL with one on the rehearsal's chain. So the cluster's builder list never contains a URL
+//! through which a node or a command could reach a real relay, or a real node's MEV-Boost on this machine.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use mockchain::builders::Builder;
 
 use crate::arguments::values::NamedBuilder;
 
-/// The argument for the same builder at the chain's address. A builder that the rehearsal does not play never answers there.
+/// Rewrites a builder argument to point at the rehearsal's chain. A builder that the rehearsal does not simulate never responds there.
 pub(super) fn redirect(word: &str, chain: SocketAddr) -> anyhow::Result<String> {
     // The manual quotes some addresses for the shell.
     let unquoted = word.trim_matches(['\'', '"']);
@@ -19,7 +19,7 @@ pub(super) fn redirect(word: &str, chain: SocketAddr) -> anyhow::Result<String> 
     Ok(NamedBuilder(builder).to_argument())
 }
 
-/// What the relays would publish about themselves, and how they really behave.
+/// Describes what the simulated relays would publish about themselves, and how they really behave.
 pub(super) fn description() -> String {
     let mut lines = Vec::new();
     for (relay, habit) in [

@@ -1,4 +1,4 @@
-//! All that a rehearsal consists of: a chain, and the machines of a cluster in a temporary directory.
+//! A rehearsal's whole environment: a chain, and a cluster's machines in a temporary directory.
 
 use std::fs::{self, Permissions};
 use std::net::SocketAddr;
@@ -15,24 +15,25 @@ use super::machine::{self, Machine};
 use crate::environment::runtime;
 use crate::errors::Help;
 
-/// The operators at the beginning.
+/// The initial number of operators.
 pub(super) const OPERATORS: usize = 4;
 
-/// Who gets the stake and the fees.
+/// The withdrawal address and fee recipient of the rehearsal's validator.
 pub(super) const OWNER: &str = "0x1111111111111111111111111111111111111111";
 
 const NICKNAMES: [&str; OPERATORS] = ["you", "anna", "ben", "cleo"];
 
-/// The fields are dropped in this order, so no node writes into the directory while it is deleted.
+/// A rehearsal's chain and machines. The fields are dropped in declaration order, so no node writes to the directory while it is being
+/// deleted.
 pub(super) struct Scene {
-    /// The first one is the reader's.
+    /// The operators' machines. The first is the user's.
     pub(super) machines: Vec<Machine>,
     pub(super) chain: Chain,
     pub(super) runtime: Runtime,
     pub(super) directory: TempDir,
 }
 
-/// Serves the chain as the beacon node of one operator. Each claims other clients, as the manual advises for a real cluster.
+/// Serves the chain as one operator's beacon node. Each one reports different clients, as the manual recommends for a real cluster.
 pub(super) async fn beacon_node(chain: &Chain, operator: usize) -> anyhow::Result<SocketAddr> {
     let node = BeaconNode { clients: Some(Clients::diverse(operator)), ..BeaconNode::default() };
     let port = chain.add_beacon_node(node).await?.url().port();
@@ -40,7 +41,7 @@ pub(super) async fn beacon_node(chain: &Chain, operator: usize) -> anyhow::Resul
 }
 
 impl Scene {
-    /// Starts the chain, and makes a cluster with one unpaid validator. Its nodes do not run yet.
+    /// Starts the chain, and creates a cluster with one validator that is awaiting its deposit. The nodes are not started yet.
     pub(super) fn new(config: ChainConfig) -> anyhow::Result<Scene> {
         let directory = tempfile::Builder::new()
             .prefix("phalanx-rehearsal-")
@@ -105,8 +106,8 @@ impl Scene {
         Ok(())
     }
 
-    /// The position in `machines` of the operator with this number. Changes of the cluster renumber operators, so each machine's
-    /// own lock says who it is. A replaced operator keeps its number until its node has left.
+    /// Returns the position in `machines` of the operator with this number. Cluster changes renumber operators, so each machine's number is
+    /// read from its own lock. A replaced operator keeps its number until its node has left.
     pub(super) fn find(&self, operator: u8) -> anyhow::Result<usize> {
         let is_it = |machine: &Machine| {
             machine.membership().is_some_and(|(_, stored)| stored.pool.me().0 == operator)

@@ -1,4 +1,4 @@
-//! Chooses the slots of a rehearsal's chain.
+//! Chooses the slot duration of a rehearsal's chain.
 
 use std::net::SocketAddr;
 
@@ -8,12 +8,13 @@ use mockchain::ChainConfig;
 use super::scene::OPERATORS;
 use crate::arguments::RehearsalPace;
 
-/// Shorter slots would pass faster than a person reads.
+/// The minimum slot duration. Shorter slots would pass faster than a person can read.
 const LEAST_SLOT_MS: u64 = 4000;
-/// The validators with which a rehearsal's cluster begins.
+/// The initial number of validators in a rehearsal's cluster.
 const VALIDATORS: u64 = 1;
 
-/// A chain that begins now. Unless the flags name a slot length, the machine is measured first, and that result is returned too.
+/// Returns the configuration of a chain that starts now. Unless the flags set a slot duration, the machine is benchmarked first, and that
+/// result is returned too.
 pub(super) fn chain_config(listen: SocketAddr, flags: RehearsalPace) -> (ChainConfig, Option<Pace>) {
     let config =
         |slot_ms| ChainConfig::rehearsal(listen, slot_ms, flags.slots_per_epoch, store::clock::unix_now());

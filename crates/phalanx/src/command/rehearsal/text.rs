@@ -1,4 +1,4 @@
-//! What the operator of a rehearsal reads.
+//! The messages that a rehearsal shows to the user.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -14,7 +14,7 @@ use super::scene::OWNER;
 use crate::arguments::REHEARSAL_ADDRESS;
 use crate::terminal::one_line;
 
-/// The most lines of one kind.
+/// The maximum number of lines listed for one kind of event.
 const MAX_LISTED: usize = 10;
 
 pub(super) const HELP: &str = "\
@@ -33,7 +33,7 @@ quit            stop all nodes and delete their files (same as Ctrl-C at this pr
 
 pub(super) const FAREWELL: &str = "Rehearsal finished. All nodes have been stopped and their files deleted.";
 
-/// What the reader sees before the first prompt.
+/// Returns the welcome text shown before the first prompt.
 pub(super) fn welcome(home: &Path, dashboard: SocketAddr, spec: &Spec) -> String {
     format!(
         "You are operator 0 in a four-node cluster. The other operators will approve whatever you suggest.\nETH on this chain has no \
@@ -65,12 +65,12 @@ pub(super) fn fork_has_begun(verdict: &Verdict) -> &'static str {
     }
 }
 
-/// What a command needs to reach the chain at this address.
+/// Returns the `--address` flag that a command needs to reach the chain, or an empty string for the default address.
 pub(super) fn address_flag(address: SocketAddr) -> String {
     if address.to_string() == REHEARSAL_ADDRESS { String::new() } else { format!(" --address {address}") }
 }
 
-/// The commands that set up a cluster on this machine, with ports that no real node has by default.
+/// Returns the commands that set up a cluster on this machine, on ports that no real node uses by default.
 pub(super) fn how_to_go_on(
     address: SocketAddr,
     beacon_nodes: &[SocketAddr],
@@ -99,7 +99,7 @@ pub(super) fn how_to_go_on(
     )
 }
 
-/// What has happened since the verdict that was told last.
+/// Describes what has happened on the chain since the `reported` verdict.
 pub(super) fn updates(reported: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<String> {
     let mut lines = Vec::new();
     let ended = reported.counted_until_slot / slots_per_epoch..now.counted_until_slot / slots_per_epoch;
@@ -130,7 +130,7 @@ pub(super) fn updates(reported: &Verdict, now: &Verdict, slots_per_epoch: u64) -
     lines
 }
 
-/// All of the verdict, with the latest of its lists.
+/// Formats the chain's whole verdict, with only the latest entries of each list.
 pub(super) fn whole(verdict: &Verdict) -> String {
     fn latest<T>(items: impl ExactSizeIterator<Item = T>) -> impl Iterator<Item = T> {
         let earlier = items.len().saturating_sub(MAX_LISTED);
@@ -179,7 +179,7 @@ fn noun(duty: Duty) -> &'static str {
     }
 }
 
-/// How many validators are at each stage, the earliest first.
+/// Counts the validators at each stage, earliest stage first.
 pub(super) fn stages(verdict: &Verdict) -> Vec<(Stage, u64)> {
     let known =
         |(name, count): (&String, &u64)| Some((serde_json::from_value(name.as_str().into()).ok()?, *count));

@@ -1,4 +1,4 @@
-//! Groups the missed duties of recordings by their cause, as `phalanx status` does.
+//! Groups the missed duties in recordings by cause, as `phalanx status` does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use qbft::PeerIndex;
 use recording::replay::Step;
 use slashing::Rejection;
 
-/// The missed duties so far, by their reason and the ledger's code.
+/// The missed duties found so far, grouped by reason and by the ledger's rejection code.
 #[derive(Default)]
 pub(super) struct Causes {
     groups: BTreeMap<(Reason, Option<&'static str>), Group>,
@@ -19,7 +19,7 @@ struct Group {
     first: Slot,
     latest: Duty,
     by_kind: BTreeMap<DutyKind, usize>,
-    /// The peers whose signature was missing each time.
+    /// The peers whose signature was missing from every duty in this group.
     absent: BTreeSet<PeerIndex>,
 }
 
@@ -50,7 +50,7 @@ impl Causes {
         group.absent.retain(|peer| absent.contains(peer));
     }
 
-    /// An entry for each cause, the latest last.
+    /// Returns one entry per cause, with the most recent last.
     pub(super) fn lines(&self) -> Vec<String> {
         let mut groups = Vec::from_iter(&self.groups);
         groups.sort_by_key(|(_, group)| group.latest.slot);

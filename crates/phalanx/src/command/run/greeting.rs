@@ -1,4 +1,5 @@
-//! What a keeper tells the confined process of its node. That process reads no variable and no file of settings itself.
+//! The startup message that the keeper sends to its confined child process. The child reads no environment variables or settings files
+//! itself.
 
 use std::ffi::OsString;
 use std::io::IsTerminal;
@@ -9,20 +10,20 @@ use serde::{Deserialize, Serialize};
 use crate::arguments::Run;
 use crate::settings::Settings;
 
-/// The only argument of that process.
+/// The only command line argument of the confined process.
 pub(crate) const CONFINED: &str = "--confined";
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Greeting {
-    /// `run` or `up`.
+    /// The name of the command that started the node: `run` or `up`.
     pub(super) command: String,
-    /// The command line with the settings of all sources. No passphrase is ever among them.
+    /// The command line, with the settings from all sources merged in. It never contains a passphrase.
     pub(super) words: Vec<OsString>,
-    /// The places of the passphrase.
+    /// The path of the passphrase file, if there is one.
     pub(super) secrets: Vec<OsString>,
     pub(super) wallets_verified: bool,
     pub(super) trusts_ledger: bool,
-    /// A keeper of release 0.6.0 may start a newer program, and tells none.
+    /// The settings that were ignored. Defaults to empty, because a 0.6.0 keeper may start a newer program and does not send this field.
     #[serde(default)]
     pub(super) ignored_settings: Vec<String>,
     /// Whether the log goes to a terminal.

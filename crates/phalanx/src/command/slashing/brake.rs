@@ -1,4 +1,4 @@
-//! `phalanx slashing resume --slashed`: the operator has looked into a slashing, and releases the brake.
+//! `phalanx slashing resume --slashed`: releases the brake after the operator has investigated a slashing.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ use crate::arguments::SlashingResume;
 use crate::arguments::values::IndexOrAll;
 use crate::terminal;
 
-/// How many validators a message names.
+/// The maximum number of validators listed in one message.
 const NAMED: usize = 10;
 
 pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {

@@ -1,4 +1,4 @@
-//! `phalanx slashing resume`: the operator says that no new key shares exist.
+//! `phalanx slashing resume`: the operator confirms that no new key shares exist, so the node may keep signing with its current ones.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::arguments::{NodeFiles, SlashingResume};
 use crate::errors::wrong_usage;
 use crate::terminal;
 
-/// Cancels the expiry of this ledger's key shares, or confirms those of a restored node.
+/// Cancels the expiry of this ledger's key shares, or confirms that a restored node's shares are still current.
 pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     if !arguments.slashed.is_empty() {
         return super::brake::release(arguments);
@@ -52,7 +52,7 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         if bring_back_archived_lock(&arguments.node)? {
             return Ok(ExitCode::SUCCESS);
         }
-        // All operators of a stalled ceremony are told to run this, also those whose nodes have called it off in time.
+        // Every operator of a stalled ceremony is advised to run this, including those whose nodes aborted it in time.
         if has_given_up_a_change(&arguments.node)? {
             terminal::say(
                 "This node has already abandoned the change, and its key shares remain valid. Start the node once every operator in \
@@ -73,9 +73,9 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Brings back a lock with added validators that the node has archived because of a false proof. Returns whether there was one.
+/// Restores a lock with added validators that the node archived because of a false proof. Returns true if there was one.
 ///
-/// This must be the command's last step. While a next lock is in place, a repeated command would not cancel the expiry.
+/// This must be the command's last step. While a next lock is in place, rerunning the command would not cancel the expiry.
 fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     // Only a node with an archive needs its lock file for this command.
@@ -91,7 +91,7 @@ fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(is_back)
 }
 
-/// What the node knows of the end of its lock, with its board. Release 0.2.0 has kept the reports only on the board.
+/// Loads the node's proofs that its lock was replaced, and its suggestion pool. Release 0.2.0 stored the reports only in the pool.
 fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, SuggestionPool)>> {
     let data = node.data();
     if !exists(&data.path(names::REPLACEMENT_PROOFS))? && !exists(&data.path(names::CHANGES))? {
@@ -105,7 +105,7 @@ fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, Suggest
     Ok(Some((proofs, pool)))
 }
 
-/// Whether a change of the present lock has failed at this node.
+/// Returns true if a change to the current lock has failed at this node.
 fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let Some((_, pool)) = proofs(node)? else { return Ok(false) };
     let is_given_up = |entry: &&reconfiguration::Entry| {
@@ -117,7 +117,8 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(pool.entries().iter().any(is_given_up))
 }
 
-/// A liar can complete the proof of a change long after the others have given it up. That must not stop them for good.
+/// Voids the replacement proof of a change that this node abandoned, once the operator confirms. A malicious peer can complete such a proof
+/// long after the others have given up, and that must not stop them permanently.
 fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
     let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
@@ -147,7 +148,7 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Otherwise no word of one operator outweighs the proof that new key shares exist.
+/// Fails if there is proof that new key shares exist. Except for an abandoned change, a single operator cannot override that proof.
 fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
@@ -158,8 +159,8 @@ fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Ends the ceremony that the node has begun by itself, for good. Returns whether there was one. This comes before the withdrawal of
-/// the promise, so that no ceremony can go on without it.
+/// Permanently aborts the ceremony that the node started on its own. Returns true if there was one. Call this before withdrawing the
+/// promised handover, so that no ceremony can continue without that promise.
 fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let lock_rotation = LockRotation::of(&node.data());
     let now = unix_now();
@@ -207,7 +208,8 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Whether the node waits after a restore, and has no change to give up: it has begun none, or has its lock and has promised the handover.
+/// Returns true if the node is waiting after a restore and has no change to abandon: either it has started none, or it has the new lock and
+/// has promised the handover.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     let lock_rotation = LockRotation::of(&node.data());
@@ -218,7 +220,7 @@ fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(if has_promised { lock_rotation.next_lock()?.is_some() } else { lock_rotation.suggestion().is_none() })
 }
 
-/// Records the operator's word in place of the reports of peers that a restored node lacks. The node may run.
+/// Records the operator's confirmation in place of the peer reports that a restored node is missing. The node may be running.
 fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<()> {
     // The shares of a backup that has the change may still sign until their end.
     if LockRotation::of(&node.data()).suggestion().is_none() {

@@ -7,7 +7,7 @@ use diagnosis::status::{BeaconNodes, Change, DutyStatus, NodeStatus, OperatorCli
 
 use crate::terminal;
 
-/// The kinds of duties, each with its name in JSON and in words.
+/// The duty kinds, each with its JSON name and its display name.
 const KINDS: [(&str, &str); 8] = [
     ("proposer", "block"),
     ("attester", "attestation"),
@@ -19,12 +19,12 @@ const KINDS: [(&str, &str); 8] = [
     ("proposer_preferences", "proposer preference"),
 ];
 
-/// The most causes of missed duties that are listed.
+/// The maximum number of causes listed for missed duties.
 const MAX_CAUSES: usize = 6;
 
 const OPERATORS: &str = "Operators";
 
-/// Each section is a heading with indented lines. Text that came from the node stays on its own line.
+/// Formats the verbose sections, each as a heading with indented lines. Text from the node cannot spill onto other lines.
 pub(super) fn paragraphs(status: &NodeStatus) -> Vec<String> {
     let name = status.node.operator.as_ref().unwrap_or(&status.node.name);
     let mut facts = vec![format!("This node is {name}, at epoch {}, slot {}", status.epoch, status.slot)];
@@ -108,7 +108,7 @@ fn operators(peers: &[Peer]) -> Vec<String> {
     aligned(&names, peers.iter().map(participation))
 }
 
-/// Each name with its text, and all texts in one column.
+/// Formats each name with its text, aligning the texts in one column.
 fn aligned(names: &[String], texts: impl Iterator<Item = String>) -> Vec<String> {
     let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
     names.iter().zip(texts).map(|(name, text)| format!("{name:<width$}  {text}")).collect()
@@ -121,7 +121,7 @@ fn participation(peer: &Peer) -> String {
     format!("signed {} of {} {duties}{late}{program}", peer.signed, peer.expected)
 }
 
-/// What one client's bug can do, and each operator's clients.
+/// Describes the impact that a bug in a single client could have, and lists each operator's clients.
 fn clients(nodes: &BeaconNodes, full_names: &[String]) -> Vec<String> {
     let of_operator = |OperatorClients { clients, .. }: &OperatorClients| {
         if clients.is_empty() { "no report".to_owned() } else { clients.join("; ") }
@@ -137,7 +137,7 @@ fn clients(nodes: &BeaconNodes, full_names: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// Two lines for each cause, the latest first: what it has cost, and what it is.
+/// Formats two lines for each cause of missed duties, most recent first: what it cost, and what it is.
 fn missed(duties: &[DutyStatus]) -> Vec<String> {
     let mut groups: Vec<(String, Vec<&DutyStatus>)> = Vec::new();
     for (cause, duty) in duties.iter().filter_map(|duty| Some((cause(duty)?, duty))) {
@@ -164,7 +164,7 @@ fn missed(duties: &[DutyStatus]) -> Vec<String> {
     groups.into_iter().take(MAX_CAUSES).flat_map(entry).collect()
 }
 
-/// `None` unless the duty was missed.
+/// Returns why a duty was missed, or `None` if it was not.
 fn cause(duty: &DutyStatus) -> Option<String> {
     let mut parts: Vec<String> = duty.reasons.iter().map(|(code, help)| format!("{help} ({code})")).collect();
     let leader = duty.failed_operator.as_ref().or(duty.failed_leader.as_ref());

@@ -38,7 +38,7 @@ struct Earnings {
     last_day: LastDay,
 }
 
-/// The screen's paragraphs. Text that came from the node stays on its own line.
+/// Formats the paragraphs of the status screen. Text from the node cannot spill onto other lines.
 pub(super) fn paragraphs(status: &NodeStatus, figures: &Figures, dashboard: &str) -> Vec<String> {
     let Banner { headline, problems } = Banner::of(status);
     let problems: Vec<String> = problems.iter().map(|it| problem(it, now(status))).collect();
@@ -59,7 +59,7 @@ pub(super) fn paragraphs(status: &NodeStatus, figures: &Figures, dashboard: &str
     paragraphs
 }
 
-/// The node's own time, to the slot. This machine's clock may differ.
+/// Returns the node's time in Unix seconds, rounded down to the slot. This machine's clock may differ.
 fn now(status: &NodeStatus) -> u64 {
     status.genesis_time.saturating_add(status.slot.0.saturating_mul(status.slot_ms) / 1_000)
 }
@@ -84,7 +84,7 @@ fn problem(Problem { severity, cause, consequence, since_s, help, .. }: &Problem
     text
 }
 
-/// As in `since 12:24 UTC, 12 minutes ago`.
+/// Formats a start time, as in `since 12:24 UTC, 12 minutes ago`.
 fn since_text(since: u64, now: u64) -> String {
     match now.saturating_sub(since) {
         ..60 => format!("since {}", time_text(since, now)),
@@ -92,7 +92,7 @@ fn since_text(since: u64, now: u64) -> String {
     }
 }
 
-/// The date is left out for the last 24 hours.
+/// Formats a time in UTC, omitting the date if it is within the last 24 hours.
 fn time_text(time: u64, now: u64) -> String {
     let text = utc_minute(time);
     match text.split_once(' ') {
@@ -175,12 +175,12 @@ fn last_day(Earnings { until, last_day: day }: &Earnings, status: &NodeStatus) -
     Some(text)
 }
 
-/// Rounded down, so that only a perfect result reads as `100%`.
+/// Formats `part / all` as a percentage, rounded down so that only a perfect result shows as `100%`.
 fn percent(part: i128, all: i128) -> String {
     format!("{}%", (part * 1_000).div_euclid(all.max(1)) as f64 / 10.0)
 }
 
-/// How many attestations of the last epochs succeeded, and of how many the outcome is known.
+/// Returns how many recent duties of this kind succeeded, and how many have a known outcome.
 fn recent_duties(status: &NodeStatus, kind: &str) -> (usize, usize) {
     let (mut done, mut due) = (0_usize, 0_usize);
     for duty in status.duties.iter().filter(|duty| duty.kind == kind) {
@@ -259,7 +259,7 @@ fn operators(status: &NodeStatus) -> String {
     columns(&rows, &[3, 4])
 }
 
-/// `state` is `None` for an early release, which has no verdict on each node.
+/// Returns a peer's status label. `state` is `None` for early releases, which do not assess individual nodes.
 fn state_text(peer: &Peer, state: Option<NodeState>) -> &'static str {
     match state {
         Some(NodeState::Starting) => "starting",
@@ -273,7 +273,7 @@ fn state_text(peer: &Peer, state: Option<NodeState>) -> &'static str {
     }
 }
 
-/// `Phalanx 0.8.0 (0123abc)` becomes `0.8.0`. Other programs keep their name.
+/// Shortens a version string: `Phalanx 0.8.0 (0123abc)` becomes `0.8.0`. Other programs keep their name.
 fn version(program: &str) -> &str {
     let without_commit = program.split(" (").next().unwrap_or(program);
     without_commit.strip_prefix("Phalanx ").unwrap_or(without_commit)

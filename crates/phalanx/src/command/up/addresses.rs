@@ -1,4 +1,4 @@
-//! The addresses that a new node hands out. The operator reads them before any peer does.
+//! Finds the addresses that a new node advertises, and shows them to the operator before any peer sees them.
 
 use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,12 +8,12 @@ use setup::joining::{Connection, publication};
 
 use crate::terminal;
 
-/// How long an operator has for Ctrl-C before an address that the node has found by itself leaves the machine.
+/// How long the operator has to press Ctrl-C before an automatically discovered address leaves the machine.
 const TIME_TO_OBJECT: Duration = Duration::from_secs(5);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits for the router's answer, and shows the addresses. It returns early if the operator has stopped the command.
+/// Waits for the router's port mapping response, and shows the addresses. Returns early if the operator has stopped the command.
 pub(super) fn find_and_show(connection: &mut Connection, router: &net::PortMapping, stopped: &AtomicBool) {
     let is_stopped = || stopped.load(Ordering::Relaxed);
     let mut has_reported = false;

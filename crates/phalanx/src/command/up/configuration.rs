@@ -1,4 +1,4 @@
-//! How a node finds its peers, as an ordinary configuration file in its directory.
+//! Saves how a node finds its peers, as an ordinary configuration file in its directory.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use super::place::Place;
 use crate::arguments::Run;
 use crate::settings::{MADE_BY_UP, quoted};
 
-/// Writes the file into the directory of the set-up.
+/// Writes the configuration file into the setup directory.
 pub(super) fn write(
     place: &Place,
     peers: &[PeerAddress],

@@ -1,4 +1,4 @@
-//! Waits beside the running node until it is known which deposits are missing, and tells the operator once.
+//! Waits alongside the running node until it is known which deposits are missing, and then prints the deposit advice once.
 
 use std::mem::discriminant;
 use std::net::SocketAddr;
@@ -17,16 +17,16 @@ use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// The pause between two looks at the node.
+/// The interval for polling the node's status.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause after a look at the chain that gave no advice.
+/// The delay before checking the chain again, after a check that gave no advice.
 const CHAIN_POLL_INTERVAL: Duration = Duration::from_secs(12);
-/// The pause after one that may have fetched the queue of deposits, which has tens of megabytes.
+/// The delay after a chain check that may have fetched the deposit queue, which is tens of megabytes.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_secs(120);
-/// How long the advice waits for all nodes. After that, enough nodes for a duty will do.
+/// How long the deposit advice waits for all nodes. After that, enough nodes to perform a duty suffice.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts to wait in the background.
+/// Spawns a thread that waits for the deposit advice and prints it.
 pub(super) fn announce(place: &Place, run: &Run) {
     let data = place.data().to_owned();
     let monitoring = run.monitoring_address;
@@ -49,7 +49,7 @@ pub(super) fn announce(place: &Place, run: &Run) {
     });
 }
 
-/// Returns the advice, or why there will never be any. The log says what is waited for.
+/// Waits for the deposit advice, and returns it or the reason why there will never be any. Logs what it is waiting for.
 fn wait_for_advice(
     data: &Path,
     node: &NodeFiles,
@@ -65,7 +65,7 @@ fn wait_for_advice(
     let mut waits_for_backups = false;
     loop {
         std::thread::sleep(std::mem::replace(&mut delay, POLL_INTERVAL));
-        // The node does not answer while it waits for its beacon node, and says so in its log.
+        // The node does not respond while it waits for its beacon node, and logs that itself.
         let Ok(status) = runtime.block_on(setup::monitoring::fetch_status(monitoring)) else { continue };
         let Some(view) = ClusterView::of(status) else { continue };
         let nodes = view.nodes(&lock);
@@ -112,7 +112,7 @@ fn wait_for_advice(
             continue;
         }
         match blocker {
-            // The operator has to act. Other obstacles mostly pass by themselves.
+            // The operator has to act. Other blockers usually clear on their own.
             Blocker::UnknownQueue => terminal::say(&text)?,
             _ => tracing::info!(topic = "cmd", "{text}"),
         }

@@ -1,4 +1,4 @@
-//! Flags of `phalanx up` that cannot be used, or that have no effect at the stage where the node is.
+//! Reports flags of `phalanx up` that cannot be used, or that have no effect at the node's current stage.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use super::invitation;
 use crate::arguments::{Run, Up};
 use crate::settings::Settings;
 
-/// The flags that only the first operator's proposal has, besides the withdrawal addresses and the network.
+/// The flags that only the cluster's creator can set, besides the withdrawal addresses and the network.
 const CLUSTER_FLAGS: [&str; 8] = [
     "nodes",
     "threshold",
@@ -34,7 +34,7 @@ pub(super) fn require_usable(Run { node, p2p_tcp_address, .. }: &Run) -> anyhow:
     Ok(())
 }
 
-/// For an operator who joins.
+/// Warns an invitee about flags that only the cluster's creator can set.
 pub(super) fn warn_of_cluster_flags(arguments: &Up, settings: &mut Settings) {
     if !arguments.new && arguments.cluster.withdrawal_addresses.is_empty() {
         let given = CLUSTER_FLAGS.iter().filter_map(|flag| settings.given(flag));
@@ -47,7 +47,8 @@ pub(super) fn warn_of_cluster_flags(arguments: &Up, settings: &mut Settings) {
     }
 }
 
-/// For a node that has its keys. It starts anyway, because it may have duties. The command that set it up gets no warning.
+/// Warns about setup flags given to a node that already has its keys. The node starts anyway, because it may have duties. Repeating the
+/// original setup command causes no warning.
 pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
     // The word is not repeated: it may be a secret, or a part of one.
     if arguments.invitation.is_some() && invitation::named(arguments).is_some_and(|named| named.is_err()) {

@@ -15,16 +15,16 @@ use crate::arguments::{Secret, Up};
 use crate::errors::Help;
 use crate::settings::error_hints::RESTORE;
 
-/// The silence after which a pipe counts as ended. A supervisor may keep it open and never write.
+/// A pipe counts as closed after this long without input. A supervisor may keep it open and never write.
 const PIPE_SILENCE: Duration = Duration::from_secs(2);
 
-/// Longest wait for a pipe that has to bring the invitation. A program before it may ask for a password first.
+/// The timeout for a pipe that must supply the invitation. The program that feeds it may prompt for a password first.
 const PIPE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The silence after which all that was pasted has arrived.
+/// A paste counts as complete after this long without input.
 const PASTE_SILENCE: Duration = Duration::from_millis(300);
 
-/// The invitation of a node that has none yet.
+/// Reads the invitation for a node that has none yet. Fails if none is given.
 pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
     let given = named(arguments)
         .or_else(|| if stdin().is_terminal() { pasted() } else { piped_at_last() }.transpose());
@@ -33,7 +33,7 @@ pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
         .help(format!("pass the invitation as an argument, or add --new to create a cluster. {RESTORE}"))?
 }
 
-/// The invitation that is given to a node that has a role already. Nobody is asked.
+/// Returns the invitation, if any, passed to a node that already has a role. Never prompts.
 pub(super) fn offered(arguments: &Up) -> anyhow::Result<Option<Invitation>> {
     let from_pipe = || if stdin().is_terminal() { None } else { piped(PIPE_SILENCE).transpose() };
     match named(arguments).or_else(from_pipe).transpose() {
@@ -48,7 +48,7 @@ pub(super) fn offered(arguments: &Up) -> anyhow::Result<Option<Invitation>> {
     }
 }
 
-/// The invitation that the command line names.
+/// Returns the invitation given on the command line, either directly or as a file.
 pub(super) fn named(arguments: &Up) -> Option<anyhow::Result<Invitation>> {
     if let Some(path) = &arguments.seat {
         return Some(from_file(path));
@@ -72,7 +72,8 @@ fn from_file(path: &Path) -> anyhow::Result<Invitation> {
     Invitation::from_bytes(&bytes).with_context(|| format!("cannot use {}", path.display()))
 }
 
-/// Asks until it has an invitation, or gets an empty line. It reads all that is pasted, so that no greeting answers a later question.
+/// Prompts until it gets an invitation or an empty line. Consumes all pasted text, so that the rest of a pasted message cannot reach a
+/// later prompt.
 fn pasted() -> anyhow::Result<Option<Invitation>> {
     eprintln!(
         "Paste the invitation you received. To create a new cluster instead: phalanx up --new\n{RESTORE}"
@@ -118,7 +119,7 @@ fn piped(timeout: Duration) -> anyhow::Result<Option<Invitation>> {
     Invitation::from_bytes(&bytes).map(Some).context("no valid invitation on standard input")
 }
 
-/// What arrives on standard input within `timeout`, and then until it ends, falls silent or is too long.
+/// Waits up to `timeout` for standard input, then reads until it ends, stays idle for `silence`, or is too long.
 fn input(mut timeout: Option<Duration>, silence: Duration) -> anyhow::Result<Vec<u8>> {
     let failed = "cannot read the invitation from standard input";
     // The buffer of `stdin()` would hide input from `has_input`.
@@ -135,7 +136,8 @@ fn input(mut timeout: Option<Duration>, silence: Duration) -> anyhow::Result<Vec
     Ok(bytes)
 }
 
-/// Whether standard input can be read, or has ended, within this time. A thread that waited instead would take later answers.
+/// Returns true if standard input becomes readable, or ends, within this time. A blocking reader thread would swallow the input for later
+/// prompts.
 fn has_input(within: Option<Duration>) -> io::Result<bool> {
     let mut wanted = libc::pollfd { fd: stdin().as_raw_fd(), events: libc::POLLIN, revents: 0 };
     let milliseconds = within.and_then(|within| i32::try_from(within.as_millis()).ok()).unwrap_or(-1);

@@ -1,20 +1,20 @@
-//! Whether this machine can make keys and run a node on a chain, which is known before another operator counts on it.
+//! Checks whether this machine can generate keys and run a node on a chain, before other operators come to rely on it.
 
 use cluster::Network;
 use setup::joining::BeaconNodes;
 
 use crate::command::ceremony::require_safe_keys;
 
-/// What ties this machine to a chain.
+/// The settings that restrict which chains this machine can use.
 pub(super) struct Machine {
     pub(super) beacon_nodes: BeaconNodes,
-    /// The network that an operator has named who does not set the terms.
+    /// The `--network` given by an operator who does not set the cluster parameters.
     pub(super) network: Option<String>,
     pub(super) has_insecure_keys: bool,
 }
 
 impl Machine {
-    /// Why it cannot, if so.
+    /// Returns the reason why this machine cannot be used on `network`, if there is one.
     pub(super) fn objection(&self, network: &Network) -> Option<String> {
         if let Some(named) = self.network.as_ref().filter(|named| !named.eq_ignore_ascii_case(&network.name))
         {

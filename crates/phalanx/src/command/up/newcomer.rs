@@ -1,4 +1,4 @@
-//! The set-up of a node that joins a running cluster: the terms, the number, the approvals, and the ceremony.
+//! Sets up a node that joins a running cluster: the cluster parameters, the verification code, the approvals, and the ceremony.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ use crate::errors::Help;
 use crate::signals::StopSignals;
 use crate::terminal;
 
-/// How long one cluster may hold up the others of a fleet.
+/// The timeout for getting the verification code in `phalanx fleet join`, so that one cluster cannot hold up the others.
 const JOIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(90);
 
 /// Joins, and takes part in the ceremony that gives this node its key shares.
@@ -57,7 +57,7 @@ pub(super) fn join(
     )
 }
 
-/// Prints the terms and the number for `phalanx fleet join`, which asks once for all clusters.
+/// Prints the cluster parameters and the verification code for `phalanx fleet join`, which prompts once for all clusters.
 pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepared) -> anyhow::Result<()> {
     let runtime = runtime()?;
     let show = async {
@@ -80,7 +80,8 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
     )?
 }
 
-/// Tells the node of a newcomer when its shares begin, and who has exits. It is called again after a crash, until the files are moved.
+/// Records for a joining node when its key shares take effect, and who holds exit signatures. It is called again after a crash, until the
+/// files have been moved.
 pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<()> {
     let output = place.output();
     if place.setup().join(names::NEWCOMER).exists()
@@ -95,7 +96,7 @@ pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<
     Ok(())
 }
 
-/// Returns when this operator has confirmed and all others have approved.
+/// Waits until this operator has confirmed and all others have approved.
 async fn agree(
     arguments: &Up,
     place: &Place,
@@ -157,7 +158,7 @@ async fn meet(
     Ok((admission, spec))
 }
 
-/// Shows the terms and the number, and asks. The question ends if the suggestion does.
+/// Shows the cluster parameters and the verification code, and prompts for confirmation. The prompt is cancelled if the suggestion closes.
 async fn confirm(arguments: &Up, admission: &mut Admission) -> anyhow::Result<()> {
     if admission.has_confirmed() {
         return Ok(());
@@ -218,7 +219,7 @@ fn params(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
     Ok(lines.join("\n"))
 }
 
-/// The ceremony is called off if the suggestion ends meanwhile.
+/// Takes part in the ceremony, and aborts it if the suggestion closes in the meantime.
 async fn take_part(
     mut admission: Admission,
     entry: &Entry,

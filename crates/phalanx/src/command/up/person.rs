@@ -1,4 +1,4 @@
-//! The operator at the terminal, or what the flags say instead.
+//! Interacts with the operator at the terminal during setup, or uses the confirmations given as flags.
 
 use std::fs::File;
 use std::io::{IsTerminal, stderr, stdin};
@@ -19,11 +19,11 @@ use crate::terminal::{self, plain};
 /// What the operator has confirmed in advance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Consent {
-    /// Nothing.
+    /// Nothing is confirmed, so the operator is prompted.
     Prompt,
-    /// The terms with this hash, or the definition with this hash or number.
+    /// The operator accepts the cluster parameters with this hash, or the definition with this hash or verification code.
     To(String),
-    /// Everything: all machines have the same owner.
+    /// Everything is confirmed, because all machines have the same owner.
     OwnMachines,
 }
 
@@ -36,7 +36,7 @@ impl Consent {
         }
     }
 
-    /// Whether it was given without knowing the nodes. `terms` is the hash of the terms.
+    /// Returns true if the consent was given without knowing the nodes. `params` is the hash of the cluster parameters.
     fn accepts_any_nodes(&self, params: &str) -> bool {
         match self {
             Consent::Prompt => false,
@@ -46,18 +46,18 @@ impl Consent {
     }
 }
 
-/// Tells and asks the operator.
+/// Shows the setup's progress to the operator, and prompts for confirmations.
 pub(super) struct Person {
     place: Place,
     consent: Consent,
-    /// The hash of the terms.
+    /// The hash of the cluster parameters.
     params_hash: String,
     shows_params_hash: bool,
     shows_qr_codes: bool,
     invitation_dir: Option<PathBuf>,
-    /// This operator's position.
+    /// This operator's position in the cluster.
     me: u8,
-    /// The terms in half a sentence, at the first operator.
+    /// A summary of the cluster parameters, which the creator shows with the invitations.
     summary: String,
     machine: Machine,
 }
@@ -154,7 +154,7 @@ impl Operator for Person {
         let params_hash = self.params_hash.clone();
         let place = self.place.clone();
         let me = self.me;
-        // A question to a person takes any time, and nothing can interrupt it but the end of the process.
+        // A prompt can block indefinitely, and only the process's exit can interrupt it.
         std::thread::spawn(move || {
             let number = fingerprint(&definition.definition_hash);
             let written = place.write_definition(&definition);
@@ -175,7 +175,7 @@ impl Operator for Person {
     }
 }
 
-/// Asks a newcomer, who has seen this number. The receiver gets nothing if there is nobody to ask.
+/// Prompts a joining operator to confirm this verification code. The receiver gets nothing if there is nobody to prompt.
 pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Receiver<bool> {
     let consent = Consent::of(arguments);
     let (decision, receiver) = oneshot::channel();
@@ -184,7 +184,8 @@ pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Recei
     receiver
 }
 
-/// The operator's decision; `None` if there is nobody to ask.
+/// Returns the operator's decision, from the flags or from a prompt. Returns `None` if there is nobody to prompt, or if `--accept-terms`
+/// does not match.
 fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     match consent {
         Consent::OwnMachines => return Some(true),
@@ -207,7 +208,7 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
         );
         return None;
     };
-    // This question has no `--yes`, so programs have answered it through a terminal of their own.
+    // This prompt has no `--yes`, so existing scripts respond to it through their own terminal.
     if terminal::is_attended(&keyboard) {
         terminal::drop_typed(&keyboard).ok()?;
     }
@@ -221,7 +222,7 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     }
 }
 
-/// Where a person can answer. Standard input may have been the invitation.
+/// Opens the terminal for prompts. Standard input may already have been used for the invitation.
 fn keyboard() -> Option<File> {
     if stdin().is_terminal() {
         return stdin().as_fd().try_clone_to_owned().ok().map(File::from);

@@ -1,4 +1,4 @@
-//! The directory of a node, and the one within it that holds the set-up until the keys are made.
+//! A node's data directory, and the subdirectory that holds the setup state until the keys are generated.
 
 use std::fs::{self, File, TryLockError};
 use std::os::unix::fs::PermissionsExt;
@@ -11,11 +11,11 @@ use store::{cluster_files, directory, names};
 
 use crate::errors::Help;
 
-/// In the directory of the set-up: what the ceremony writes, and the same while it is moved into the node's directory.
+/// The name of the ceremony's output inside the setup directory. It is renamed to `MOVING` while it is moved into the node's directory.
 const OUTPUT: &str = "node";
 const MOVING: &str = "node-moving";
 
-/// Where a node's files are.
+/// The paths of a node's data directory and setup directory.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     data: PathBuf,
@@ -39,7 +39,7 @@ impl Place {
         &self.data
     }
 
-    /// The directory with everything until the keys are made. `phalanx dkg --data-dir` could go on with it.
+    /// Returns the setup directory, which holds everything until the keys are generated. `phalanx dkg --data-dir` could resume from it.
     pub(super) fn setup(&self) -> &Path {
         &self.setup
     }
@@ -49,7 +49,7 @@ impl Place {
         if self.setup.ends_with(names::SET_UP) { self.setup.join(OUTPUT) } else { self.data.clone() }
     }
 
-    /// The directory of the set-up while it is removed.
+    /// Returns the path that the setup directory has while it is being removed.
     fn rest(&self) -> PathBuf {
         let mut path = self.setup.clone().into_os_string();
         path.push("-removed");
@@ -60,7 +60,7 @@ impl Place {
         self.setup.join(names::CEREMONY_JOURNAL)
     }
 
-    /// The configuration of the node, which the set-up prepares.
+    /// Returns the path of the node's configuration file that the setup prepares.
     pub(super) fn configuration(&self) -> PathBuf {
         self.data.join(names::CONFIGURATION)
     }
@@ -69,7 +69,7 @@ impl Place {
         self.setup.join(names::CONFIGURATION)
     }
 
-    /// Keeps other programs from setting up a node here while the file is open. `None` if no set-up has begun.
+    /// Locks the setup directory against other processes for as long as the returned file is open. Returns `None` if no setup has started.
     pub(super) fn claim(&self) -> anyhow::Result<Option<File>> {
         let Ok(directory) = File::open(&self.setup) else { return Ok(None) };
         // Some file systems have no locks.
@@ -85,7 +85,7 @@ impl Place {
         Ok(Some(directory))
     }
 
-    /// Refuses a directory that could not take the keys. At the beginning it may hold only settings and the `named` files.
+    /// Rejects a directory in which the keys could not be stored. Before setup starts, it may contain only settings and the `named` files.
     pub(super) fn require_usable(&self, named: &[&Path]) -> anyhow::Result<()> {
         let data = self.data.display();
         let output = self.output();
@@ -140,7 +140,7 @@ impl Place {
         Ok(exists(&self.data.join(names::LOCK))? && !exists(&self.setup)?)
     }
 
-    /// Whether the node has its keys, and the others do not need it any more.
+    /// Returns true if the node has its keys, and the other nodes no longer need it for the ceremony.
     pub(super) fn has_keys(&self) -> anyhow::Result<bool> {
         if exists(&self.setup.join(MOVING))? {
             return Ok(true);
@@ -168,7 +168,7 @@ impl Place {
         Ok(directory::replace_file(&self.setup.join(names::DEFINITION), &definition.to_json(), 0o644)?)
     }
 
-    /// Moves the result into the node's directory, and removes what only the set-up needed. After a crash it is called again.
+    /// Moves the ceremony's output into the node's directory, and removes the setup files. It is called again after a crash.
     pub(super) fn finish(&self) -> anyhow::Result<()> {
         if self.output() != self.data {
             self.move_result()
@@ -182,7 +182,8 @@ impl Place {
         fs::remove_dir_all(self.rest()).with_context(cannot_remove)
     }
 
-    /// The lock goes last: where there is one, all other files are there too.
+    /// Moves the ceremony's output into the node's directory. The lock is moved last, so its presence implies that all other files are
+    /// there.
     fn move_result(&self) -> anyhow::Result<()> {
         let moving = self.setup.join(MOVING);
         if !exists(&moving)? {
@@ -206,7 +207,7 @@ impl Place {
         Ok(())
     }
 
-    /// Adds the prepared settings to those that the operator has put into the directory, which count where both have one.
+    /// Merges the prepared settings into any that the operator put in the directory. The operator's values take precedence.
     fn complete_configuration(&self) -> anyhow::Result<()> {
         let path = self.configuration();
         let prepared = fs::read_to_string(self.prepared_configuration())?;

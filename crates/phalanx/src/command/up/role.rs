@@ -1,5 +1,5 @@
-//! Which part an operator has, from the flags and from what an earlier run saved. Where the two differ, the flags count as long
-//! as nobody relies on what was saved; after that they are refused.
+//! Determines the operator's role from the flags and from the state saved by an earlier run. If the two differ, the flags win as long as
+//! nobody relies on the saved state. After that, they are rejected.
 
 use std::collections::BTreeSet;
 
@@ -17,23 +17,23 @@ use crate::command::create_cluster::{network, now, randomness};
 
 const REPLACED: &str = "this invitation replaces the earlier one";
 
-/// This operator's part.
+/// Whether this operator is founding a new cluster or joining a running one.
 pub(super) enum Part {
-    /// It is one of the operators of a new cluster.
+    /// One of the operators of a new cluster.
     Founder(Box<Role>),
-    /// It joins a cluster that runs already.
+    /// An operator who joins a running cluster.
     Newcomer(Box<Newcomer>),
 }
 
-/// The part of an operator of a new cluster.
+/// The role of an operator in a new cluster.
 pub(super) enum Role {
     Creator(Creator),
     Invitee(Invitee),
 }
 
 impl Part {
-    /// Goes on with what is on disk, or begins with what the operator gives. `drop_journal` deletes the journal of an invited node
-    /// if it holds no key material.
+    /// Resumes the role saved on disk, or starts a new one from the operator's arguments. `drop_journal` deletes an invitee's journal if it
+    /// holds no key material.
     pub(super) fn take(
         arguments: &Up,
         place: &Place,
@@ -137,7 +137,8 @@ fn say_going_on(place: &Place) {
     );
 }
 
-/// How to leave a set-up on which others count. One with a journal may hold this node's part of the keys.
+/// Returns the hint on how to abandon a setup that others rely on. A setup with a journal may hold this node's part of the keys, so the
+/// hint never suggests deleting it.
 fn start_over(place: &Place) -> String {
     if place.journal().exists() {
         "choose another directory with --data-dir".to_owned()
@@ -167,7 +168,7 @@ fn resume_creator(
                 .help(format!("To join another cluster instead, {}", start_over(place)))
         );
     }
-    // Without a withdrawal address the flags state no terms: a service is started that way.
+    // Without a withdrawal address, the flags specify no cluster parameters. That is how a service is started.
     let states_params = !arguments.cluster.withdrawal_addresses.is_empty();
     let changed = if states_params { changed_flags(saved, &params(arguments)?) } else { String::new() };
     if changed.is_empty() {
@@ -227,7 +228,8 @@ fn resume_invitee(
     Ok(invitee.into())
 }
 
-/// Warns if the flags mean another cluster than the one whose keys the node has. The node starts anyway: it may have duties.
+/// Warns if the flags describe a different cluster from the one whose keys the node has. The node starts anyway, because it may have
+/// duties.
 pub(super) fn warn_of_another_cluster(arguments: &Up) {
     let invitation = invitation::named(arguments).and_then(Result::ok);
     let wanted: BTreeSet<_> = arguments.cluster.withdrawal_addresses.iter().copied().collect();
@@ -259,7 +261,7 @@ pub(super) fn warn_of_another_cluster(arguments: &Up) {
     );
 }
 
-/// The flags in which two terms differ, comma separated.
+/// Returns a comma-separated list of the flags in which two sets of cluster parameters differ.
 fn changed_flags(saved: &ClusterParams, given: &ClusterParams) -> String {
     let flags = [
         ("--name", saved.name != given.name),
@@ -335,7 +337,7 @@ fn require_lido_fee_recipient(
     )
 }
 
-/// Refuses terms for a chain on which this machine could not make keys or run a node.
+/// Rejects cluster parameters for a chain on which this machine could not generate keys or run a node.
 fn require_usable_chain(machine: &Machine, params: &ClusterParams) -> anyhow::Result<()> {
     machine
         .objection(&params.network().map_err(anyhow::Error::msg)?)

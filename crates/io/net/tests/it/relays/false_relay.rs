@@ -1,4 +1,4 @@
-//! A relay that answers requests for reservations with whatever a test wants.
+//! A mock relay whose responses to reservation requests are scripted by the test.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -79,7 +79,7 @@ fn only_a_file_that_is_open_for_writing_gets_a_mode_and_never_that_of_a_program(
     assert_eq!((set(OFlags::WRONLY), mode()), (None, 0o644));
 }
 
-/// Sends a request to open the path, and returns the socket of its answer.
+/// Sends a request to open the path, and returns the socket on which the response will arrive.
 fn request(broker: &OwnedFd, path: &str) -> OwnedFd {
     let (ours, theirs) = crate::broker_pair().expect("two sockets");
     let bytes = [[OPEN, 0, 0].map(u32::to_ne_bytes).as_flattened(), path.as_bytes()].concat();

@@ -1,4 +1,4 @@
-//! Asks the operator to confirm a change, or checks the flags that answer in a script.
+//! Prompts the operator to confirm a change, or checks the flags that confirm it in a script.
 
 use std::io::IsTerminal;
 
@@ -30,11 +30,11 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
     }
 }
 
-/// Asks the operator to confirm a suggestion by typing `word`, unless `--yes` is given.
+/// Prompts the operator to confirm a suggestion by typing `word`, unless `--yes` is given.
 ///
-/// A suggestion that adds an operator has a verification number, `expected_number`. The operators compare it with the number that the
-/// newcomer sees. If the numbers differ, somebody else has used the newcomer's invitation. So `--number` must match `expected_number`, and
-/// `--yes` requires `--number`.
+/// A suggestion that adds an operator has a verification code, `expected_number`. The operators compare it with the code that the joining
+/// operator sees. If the codes differ, somebody else has used the invitation. So `--number` must match `expected_number`, and `--yes`
+/// requires `--number`.
 pub(super) fn prompt_for_confirmation(
     word: &str,
     expected_number: Option<&str>,

@@ -1,4 +1,5 @@
-//! What a suggestion means, in words that are the same in every cluster where the same happens. They name no key, port or position.
+//! Summarizes a suggestion so that the same change reads identically in every cluster. The text therefore contains no keys, ports or
+//! operator positions.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +11,17 @@ use super::CheckedSuggestion;
 use crate::command::changes::nicknames::Nicknames;
 use crate::command::changes::screen;
 
-/// One suggestion on the screen of a fleet.
+/// The summary of one suggestion, as shown by `phalanx fleet`.
 pub(in crate::command) struct Summary {
     /// The kind of change.
     pub(in crate::command) kind: &'static str,
     pub(in crate::command) consequences: Vec<Consequence>,
 }
 
-/// One thing that follows from a suggestion.
+/// One effect of a suggestion, as shown in its summary.
 pub(in crate::command) struct Consequence {
     pub(in crate::command) meaning: String,
-    /// How many validators it concerns, if it concerns only some.
+    /// The number of affected validators, if the effect applies to only some of them.
     pub(in crate::command) validators: Option<usize>,
 }
 
@@ -71,7 +72,7 @@ impl CheckedSuggestion<'_> {
         Ok(Summary { kind: kind(content), consequences })
     }
 
-    /// What happens to validators, each with how many they are.
+    /// Describes each effect on validators, with the number of validators affected.
     fn for_validators(&self) -> BTreeMap<String, usize> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         let mut add = |meaning: String, validators: usize| *counts.entry(meaning).or_default() += validators;
@@ -105,7 +106,7 @@ impl CheckedSuggestion<'_> {
         counts
     }
 
-    /// Who leaves and who joins, and what that does to the threshold.
+    /// Describes which operators leave and join, and how that changes the threshold.
     fn for_operators(&self, nicknames: &Nicknames, after: &Definition) -> Vec<String> {
         let lock = &self.pending_changes.lock;
         let content = self.entry.content();
@@ -144,7 +145,7 @@ fn kind(content: &Content) -> &'static str {
     }
 }
 
-/// The host of `host:port` or of a multiaddr.
+/// Returns the host part of `host:port` or of a multiaddr.
 fn without_port(address: &str) -> &str {
     if address.starts_with('/') {
         return address.split('/').nth(2).unwrap_or(address);

@@ -48,10 +48,10 @@ pub(super) fn describe_notice_period(pending_changes: &PendingChanges<'_>) -> St
     }
 }
 
-/// Returns a message about the approvals that the suggestion `entry` still needs. The message names the missing operators and the command
-/// that they have to run.
+/// Returns a message about the approvals that the suggestion `entry` still needs. It lists the missing operators and the command that they
+/// have to run.
 ///
-/// `phalanx approve --yes` skips the review, so an operator would not notice a forged suggestion with the same short ID. The message
+/// `phalanx approve --yes` skips the review, so an operator would not spot a forged suggestion with the same short ID. The message
 /// therefore gives a longer ID for use with `--yes`.
 pub(in crate::command::changes) fn describe_next_steps(
     pending_changes: &PendingChanges<'_>,
