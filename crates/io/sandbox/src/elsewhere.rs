@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::Right;
 
 /// Returns the reason why this system cannot confine a process.
-pub fn obstacle() -> io::Result<Option<String>> {
+pub fn blocker() -> io::Result<Option<String>> {
     Ok(Some("the sandbox requires Linux on x86-64 or arm64".to_owned()))
 }
 
