@@ -1,4 +1,4 @@
-//! What differs between the beacon nodes of one chain: when they see a block, and how they build one.
+//! The settings in which the mock beacon nodes of one chain differ: when they see a block, and how they build one.
 
 use eth::{Address, Root, Slot, ValidatorIndex};
 use sha2::{Digest, Sha256};
@@ -7,32 +7,35 @@ use crate::clients::{Clients, Habit};
 use crate::fault::Behaviour;
 
 const NS_IN_MS: i64 = 1_000_000;
-/// The block that a beacon node with an unknown parent builds on.
+/// The parent root that a beacon node with the `UnknownParent` fault builds on.
 pub(crate) const UNKNOWN_PARENT: Root = Root([0xBA; 32]);
-/// The address that a beacon node with a wrong fee recipient builds for.
+/// The fee recipient that a beacon node with the `WrongFeeRecipient` fault puts in its blocks.
 pub(crate) const WRONG_FEE_RECIPIENT: Address = Address([0xBA; 20]);
 
-/// A beacon node of the chain. The default is the one at [`Chain::url`](crate::Chain::url), which sees and builds at once.
+/// The settings of one mock beacon node. The default is the node at [`Chain::url`](crate::Chain::url), which sees and builds blocks without
+/// delay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BeaconNode {
-    /// Beacon nodes with different numbers build different payloads, and only the one that built a payload has it.
+    /// Identifies the beacon node. Nodes with different numbers build different payloads, and a payload is available only from the node
+    /// that built it.
     pub number: u8,
-    /// It sees no block earlier than this many milliseconds into the block's slot, as if a distant proposer had made it.
+    /// The earliest time at which the beacon node sees a block, in milliseconds into the block's slot. This simulates a distant proposer.
     pub block_at_ms: u32,
-    /// It sees each block later by a random time of up to this many milliseconds.
+    /// The maximum random delay before the beacon node sees a block, in milliseconds.
     pub head_spread_ms: u32,
-    /// The seed of those times.
+    /// The seed for the random delays of `head_spread_ms`.
     pub seed: u64,
-    /// Milliseconds from a request for a block to the answer.
+    /// How long the beacon node takes to respond to a block production request, in milliseconds.
     pub build_ms: u32,
-    /// The programs that it claims to run. Without any it calls itself `phalanx-devnet`.
+    /// The clients that the beacon node claims to run. With `None`, it reports itself as `phalanx-devnet`.
     pub clients: Option<Clients>,
-    /// Its faults.
+    /// The beacon node's faults.
     pub behaviour: Behaviour,
 }
 
 impl BeaconNode {
-    /// When it has the block of a slot that the chain imported at `imported_ns`. Both are nanoseconds after the slot's start.
+    /// Returns when this beacon node sees the block of `slot`, which the chain imported at `imported_ns`. Both times are in nanoseconds
+    /// after the slot's start.
     pub fn seen_ns(&self, slot: Slot, imported_ns: i64) -> i64 {
         let hash = Sha256::new()
             .chain_update(self.seed.to_le_bytes())
@@ -45,12 +48,12 @@ impl BeaconNode {
         imported_ns.max(i64::from(self.block_at_ms) * NS_IN_MS) + lag_ms * NS_IN_MS
     }
 
-    /// Whether it has every block as soon as the chain has.
+    /// Whether this beacon node sees every block as soon as the chain imports it.
     pub(crate) fn sees_at_once(&self) -> bool {
         self.block_at_ms == 0 && self.head_spread_ms == 0 && self.behaviour.later_ms == 0
     }
 
-    /// A committee in which those whose messages it has missed are replaced by nobody.
+    /// Returns the committee's `members`, with an invalid index in place of each member whose messages this beacon node has missed.
     pub(crate) fn received_members(&self, members: &[ValidatorIndex]) -> Vec<ValidatorIndex> {
         let percent = usize::from(self.behaviour.fullness_percent.unwrap_or(100));
         let mut received = members.to_vec();

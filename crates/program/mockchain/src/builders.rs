@@ -1,7 +1,7 @@
-//! The builders of the embedded chain from Gloas on, and how a beacon node chooses among their bids.
+//! The embedded chain's builders from Gloas on, and how a beacon node chooses among their bids.
 //!
-//! One builder bids on the chain's network. The others answer only a proposer that asks them. A beacon node recognises them by the data
-//! that the proposer has signed, as a sidecar does, and connects to no address.
+//! One builder bids on the chain's p2p network. The others bid only when a proposer requests it directly. Like a sidecar, a beacon node
+//! identifies them by the data that the proposer has signed. It never connects to their URLs.
 
 use bls::SecretKey;
 use eth::{BuilderConfig, BuilderEntry, PublicKeyBytes, Slot};
@@ -12,27 +12,27 @@ use crate::interop_key;
 /// A hundredth of an ETH.
 const CENT_GWEI: u64 = 10_000_000;
 
-/// A builder of the embedded chain. Its number is its index on the chain.
+/// A mock builder of the embedded chain. The discriminant is its builder index on the chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Builder {
-    /// It bids one Gwei on the chain's network.
+    /// A builder that bids 1 Gwei on the chain's p2p network.
     #[default]
     Public = 0,
-    /// It pays 0.02, 0.05 or 0.08 ETH from its stake.
+    /// A builder that pays 0.02, 0.05 or 0.08 ETH from its stake.
     Staked = 1,
-    /// It pays nothing from its stake, and promises 0.01, 0.04, 0.06 or 0.12 ETH inside the payload.
+    /// A builder that pays nothing from its stake, and promises 0.01, 0.04, 0.06 or 0.12 ETH inside the payload.
     Promising = 2,
-    /// It pays nothing from its stake, and promises 1,000 ETH.
+    /// A builder that pays nothing from its stake, and promises 1,000 ETH.
     Boastful = 3,
-    /// A relay of the rehearsal that pays from its stake.
+    /// A rehearsal relay that pays the proposer from its stake.
     StakedRelay = 4,
-    /// A relay of the rehearsal that pays inside the payload what it has promised.
+    /// A rehearsal relay that pays the promised amount inside the payload.
     HonestRelay = 5,
-    /// A relay of the rehearsal that pays a tenth of what it has promised.
+    /// A rehearsal relay that pays only a tenth of the promised amount.
     CheatingRelay = 6,
 }
 
-/// The name of a builder that never answers. A beacon node that is told to ask it waits for ever.
+/// The host name of a builder that never responds. If a block request lists this builder, the beacon node hangs forever.
 pub const HANGING: &str = "hanging.example";
 
 impl Builder {
@@ -46,15 +46,15 @@ impl Builder {
         Builder::CheatingRelay,
     ];
 
-    /// The relays that a rehearsal plays. Each has the highest bid in every third slot.
+    /// The relays that a rehearsal simulates. Each has the highest bid in every third slot.
     pub const RELAYS: [Builder; 3] = [Builder::StakedRelay, Builder::HonestRelay, Builder::CheatingRelay];
 
-    /// The relay of a rehearsal that has this host name.
+    /// Returns the rehearsal relay with this host name.
     pub fn relay_named(name: &str) -> Option<Builder> {
         Builder::RELAYS.into_iter().find(|relay| relay.name() == name)
     }
 
-    /// The host name by which proposers ask it.
+    /// Returns the host name that proposers use to request bids from this builder.
     pub fn name(self) -> &'static str {
         match self {
             Builder::Public => "public.example",
@@ -67,12 +67,12 @@ impl Builder {
         }
     }
 
-    /// The key that signs its bids.
+    /// Returns the public key for this builder's bids.
     pub fn key(self) -> PublicKeyBytes {
         PublicKeyBytes(self.secret().public_key().to_bytes())
     }
 
-    /// What the chain takes from its stake for a block of this slot, in Gwei.
+    /// Returns the amount that this builder pays from its stake for a block in `slot`, in Gwei.
     pub fn value_gwei(self, slot: Slot) -> u64 {
         match self {
             Builder::Public => BID_GWEI,
@@ -82,7 +82,7 @@ impl Builder {
         }
     }
 
-    /// What it promises to pay inside the payload of this slot, in Gwei.
+    /// Returns the amount that this builder promises to pay inside its payload for `slot`, in Gwei.
     pub fn promised_gwei(self, slot: Slot) -> u64 {
         match self {
             Builder::Public | Builder::Staked | Builder::StakedRelay => 0,
@@ -93,7 +93,8 @@ impl Builder {
         }
     }
 
-    /// What the last transaction of its payload for this slot pays the proposer, in Gwei. `None` if it makes no such transfer.
+    /// Returns the amount that this builder pays the proposer in the last transaction of its payload for `slot`, in Gwei. `None` if it
+    /// makes no such transfer.
     pub(crate) fn transferred_gwei(self, slot: Slot) -> Option<u64> {
         match self {
             Builder::HonestRelay => Some(self.promised_gwei(slot)),
@@ -110,7 +111,7 @@ impl Builder {
         self as u64
     }
 
-    /// An interop key that no validator has.
+    /// Returns this builder's secret key: an interop key that no validator uses.
     pub(crate) fn secret(self) -> SecretKey {
         interop_key(u64::from(u32::MAX) - self.index())
     }
@@ -124,7 +125,8 @@ impl Builder {
     }
 }
 
-/// The builder that answers a request, and what its bid counts for. A bid of a key that the request does not name is dropped.
+/// Returns the builder that responds to this bid request, and the bid's value to the proposer in Gwei. If the request lists builder keys, a
+/// bid from any other key is dropped.
 fn counted_bid(entry: &BuilderEntry, slot: Slot) -> Option<(Builder, u64)> {
     let builder =
         Builder::ALL.into_iter().find(|builder| *entry.auth.message.data == *builder.name().as_bytes())?;
@@ -135,7 +137,7 @@ fn counted_bid(entry: &BuilderEntry, slot: Slot) -> Option<(Builder, u64)> {
     Some((builder, builder.value_gwei(slot) + trusted_gwei))
 }
 
-/// Whether a configuration names the builder that never answers.
+/// Whether the configuration lists the builder that never responds.
 pub(crate) fn names_hanging_builder(config: &BuilderConfig) -> bool {
     config.builders.iter().any(|entry| *entry.auth.message.data == *HANGING.as_bytes())
 }

@@ -1,17 +1,17 @@
-//! The programs that a beacon node claims to run, and their habits.
+//! The clients that a mock beacon node claims to run, and the quirks of the real clients that it can imitate.
 
 use std::str::FromStr;
 
 use serde_json::{Value, json};
 
-/// The consensus client of a beacon node, and its execution client if it knows which that is.
+/// The consensus client that a mock beacon node claims to run and, optionally, its execution client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clients {
     consensus: Client,
     execution: Option<Client>,
 }
 
-/// The word for a client in flags, its code in the Engine API, and its name.
+/// A client's identifier in command-line flags, its Engine API code, and its display name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Client(&'static str, &'static str, &'static str);
 
@@ -32,33 +32,33 @@ const EXECUTION: [Client; 5] = [
     Client("reth", "RH", "Reth"),
 ];
 
-/// A way in which a real consensus client departs from the plain reading of the Beacon API, by its sources or its issues.
+/// A quirk in which a real consensus client deviates from a plain reading of the Beacon API, according to its source code or issue tracker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Habit {
-    /// It refuses a request for attestation data without `committee_index`, also from Gloas on.
+    /// The client rejects an attestation data request without `committee_index`, even from Gloas on.
     DemandsCommittee,
-    /// It answers nothing else while it computes rewards.
+    /// The client responds to no other request while it computes rewards.
     ComputesRewardsAlone,
-    /// It replays blocks for rewards that need a finalized state, which keeps it from other work.
+    /// The client replays blocks to compute rewards that need a finalized state, which blocks its other work.
     ReplaysOldStates,
-    /// It refuses rewards that need a finalized state.
+    /// The client rejects reward requests that need a finalized state.
     ForgetsOldStates,
-    /// It has no route for attestation rewards.
+    /// The client does not implement the attestation rewards route.
     LacksAttestationRewards,
-    /// It passes the registration of an exited validator on, and the relay refuses the whole list.
+    /// The client forwards an exited validator's registration, so the relay rejects the whole list.
     RegistersExited,
-    /// It says that it syncs, at a distance of 0, because it loads old blocks.
+    /// The client reports that it is syncing, with a sync distance of 0, because it is backfilling old blocks.
     LoadsOldBlocks,
-    /// It tells the liveness of validators only with a flag, which is not set.
+    /// The client reports validator liveness only with a flag, and that flag is not set.
     TracksNoLiveness,
-    /// It answers a builder's block with an empty 202.
+    /// The client responds to a published blinded block with an empty 202.
     LeavesBlocksToRelays,
-    /// After one request for a block that came too early, it builds no block for that slot.
+    /// After one premature block request, the client builds no block for that slot.
     SpoilsEarlySlots,
 }
 
 impl Habit {
-    /// The words for the clients that have it.
+    /// Returns the identifiers of the consensus clients that have this quirk.
     fn clients(self) -> &'static [&'static str] {
         match self {
             Habit::DemandsCommittee => &["lighthouse", "nimbus", "grandine"],
@@ -76,7 +76,7 @@ impl Habit {
 const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
 impl Clients {
-    /// A pair of a mix in which any five that follow each other share no client.
+    /// Returns the client pair at position `number` of a rotation in which any five consecutive pairs share no client.
     pub fn diverse(number: usize) -> Clients {
         Clients {
             consensus: CONSENSUS[number % CONSENSUS.len()],
@@ -88,12 +88,12 @@ impl Clients {
         habit.clients().contains(&self.consensus.0)
     }
 
-    /// The version in the first form of the request.
+    /// Returns the version string for `/eth/v1/node/version`.
     pub(crate) fn user_agent(&self) -> String {
         format!("{}/{VERSION} (phalanx-devnet)", self.consensus.2)
     }
 
-    /// The data in the second form of the request.
+    /// Returns the response data for `/eth/v2/node/version`.
     pub(crate) fn to_json(self) -> Value {
         let describe = |Client(_, code, name)| json!({ "code": code, "name": name, "version": VERSION, "commit": "0x00000000" });
         let mut data = json!({ "beacon_node": describe(self.consensus) });
@@ -104,7 +104,7 @@ impl Clients {
     }
 }
 
-/// `CONSENSUS+EXECUTION` or `CONSENSUS`, such as `teku+besu`.
+/// Parses `CONSENSUS+EXECUTION` or `CONSENSUS`, such as `teku+besu`.
 impl FromStr for Clients {
     type Err = String;
 

@@ -1,4 +1,4 @@
-//! The chain's time.
+//! The chain's clock, which follows either the system time or a time that a test sets.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -8,7 +8,7 @@ use tokio::sync::watch;
 /// A clock in nanoseconds since genesis, negative before genesis.
 #[derive(Clone, Debug)]
 pub enum Clock {
-    /// The machine's clock.
+    /// The system clock.
     Wall {
         /// Unix time of genesis, seconds.
         genesis_time: u64,
@@ -23,7 +23,7 @@ impl Clock {
         Clock::Manual(Arc::new(watch::Sender::new(now_ns)))
     }
 
-    /// Sets a manual clock. Does nothing to the machine's clock.
+    /// Sets a manual clock. Has no effect on the system clock.
     pub fn set(&self, now_ns: i64) {
         if let Clock::Manual(time) = self {
             time.send_replace(now_ns);
@@ -42,7 +42,7 @@ impl Clock {
         }
     }
 
-    /// Waits for a time, nanoseconds since genesis.
+    /// Waits until `time_ns`, in nanoseconds since genesis.
     pub async fn until(&self, time_ns: i64) {
         match self {
             // The sender is the clock itself.

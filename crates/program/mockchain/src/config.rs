@@ -15,7 +15,7 @@ use crate::keys::interop_key;
 /// The configuration of an embedded chain.
 #[derive(Clone, Debug)]
 pub struct ChainConfig {
-    /// Sizes and slots per epoch.
+    /// The preset, which determines container sizes and slots per epoch.
     pub preset: Preset,
     /// Duration of a slot, milliseconds.
     pub slot_ms: u64,
@@ -23,16 +23,16 @@ pub struct ChainConfig {
     pub genesis_time: u64,
     /// The validators, in the order of their indices; all are active from genesis.
     pub validators: Vec<PublicKeyBytes>,
-    /// Their withdrawal credentials, in the same order; zero where the list has none.
+    /// The validators' withdrawal credentials, in index order. Missing entries default to zero.
     pub withdrawal_credentials: Vec<eth::Hash32>,
-    /// Where the Beacon API listens; port 0 for any that is free.
+    /// The Beacon API's listen address. Port 0 picks any free port.
     pub listen: SocketAddr,
     /// Extra conditions, such as a reorg.
     pub scenario: Scenario,
 }
 
 impl ChainConfig {
-    /// A chain on a free port of loopback, whose validators have interop keys.
+    /// Configures a chain on a free loopback port, whose validators use interop keys.
     pub fn interop(preset: Preset, slot_ms: u64, genesis_time: u64, validators: u64) -> ChainConfig {
         let key = |index| PublicKeyBytes(interop_key(index).public_key().to_bytes());
         ChainConfig {
@@ -46,8 +46,8 @@ impl ChainConfig {
         }
     }
 
-    /// The chain of the network `rehearsal`. It has validators of its own, takes deposits, lets validators wait only a few epochs,
-    /// and keeps a [`Verdict`](crate::Verdict) on those that came by a deposit.
+    /// Configures the chain for the `rehearsal` network. This chain runs built-in validators, accepts deposits, shortens waiting periods to
+    /// a few epochs, and keeps a [`Verdict`](crate::Verdict) on the deposited validators.
     pub fn rehearsal(
         listen: SocketAddr,
         slot_ms: u64,
@@ -67,8 +67,8 @@ impl ChainConfig {
         }
     }
 
-    /// The same chain with builders, and with Gloas scheduled a day after genesis. [`Chain::hasten_gloas`](crate::Chain::hasten_gloas)
-    /// brings the fork forward.
+    /// Enables builders, and schedules Gloas one day after genesis. [`Chain::hasten_gloas`](crate::Chain::hasten_gloas) brings the fork
+    /// forward.
     #[must_use]
     pub fn with_gloas_ahead(mut self) -> ChainConfig {
         const DAY_MS: u64 = 24 * 60 * 60 * 1000;
@@ -78,7 +78,7 @@ impl ChainConfig {
         self
     }
 
-    /// The version of the first fork, by which deposits and cluster files name the network.
+    /// Returns the genesis fork version, which identifies the network in deposits and cluster files.
     pub fn genesis_fork_version(preset: Preset) -> Version {
         match preset {
             Preset::Mainnet => Version([0, 0, 0, 0]),
@@ -86,7 +86,7 @@ impl ChainConfig {
         }
     }
 
-    /// The chain's configuration: Fulu from genesis on, then the scenario's fork.
+    /// Returns the chain's spec: Fulu from genesis, followed by the scenario's fork, if any.
     pub fn spec(&self) -> Spec {
         let genesis = Genesis {
             genesis_time: self.genesis_time,
@@ -125,7 +125,7 @@ impl ChainConfig {
         self.validators.iter().map(decode).collect()
     }
 
-    /// Clients treat it as opaque. It differs for other validators or another genesis time.
+    /// Returns the genesis validators root, a hash of the validators' keys and the genesis time. Clients treat it as opaque.
     fn validators_root(&self) -> Root {
         let mut hash = Sha256::new();
         hash.update(b"genesis validators");

@@ -1,4 +1,4 @@
-//! Constants of this chain, and the limits of its memory.
+//! The mock chain's constants, and the limits on how much it keeps in memory.
 
 use eth::Address;
 
@@ -6,42 +6,43 @@ use eth::Address;
 pub(crate) const GAS_LIMIT: u64 = 60_000_000;
 /// Base fee of every payload, wei.
 pub(crate) const BASE_FEE_PER_GAS_WEI: u64 = 7;
-/// Also `EFFECTIVE_BALANCE_INCREMENT`, and the least deposit.
+/// The number of Gwei in one ETH. This is also `EFFECTIVE_BALANCE_INCREMENT` and the minimum deposit.
 pub(crate) const GWEI_PER_ETH: u64 = 1_000_000_000;
-/// The validators of the chain's own in a rehearsal. They are few, so that a cluster with one validator gets blocks too.
+/// The number of built-in validators in a rehearsal. It is small, so that even a cluster with one validator gets to propose blocks.
 pub(crate) const OTHERS: u64 = 8;
-/// The epochs that a rehearsal waits for an activation or an exit, before an exit is allowed, and until the stake is paid out.
+/// The length of a rehearsal's waiting periods, in epochs: until an activation or exit takes effect, until a validator may exit, and until
+/// its stake is paid out.
 pub(crate) const REHEARSAL_WAIT_EPOCHS: u64 = 2;
 /// The fee recipient of a proposer whose client sent none.
 pub(crate) const UNPREPARED_FEE_RECIPIENT: Address = Address([0; 20]);
-/// The value of a produced block's payload, and that of the rest of it, Gwei. It is only told, not paid.
+/// The value reported for a produced block, both as its payload value and as its consensus value, in Gwei. It is never paid out.
 pub(crate) const BLOCK_VALUE_GWEI: u64 = 1;
 /// What a builder's bid pays the proposer since Gloas, Gwei.
 pub(crate) const BID_GWEI: u64 = 1;
 /// How far a message may be ahead of the clock, nanoseconds: `MAXIMUM_GOSSIP_CLOCK_DISPARITY`.
 pub(crate) const CLOCK_DISPARITY_NS: i64 = 500_000_000;
-/// Blobs in a block at most; more than any fork planned so far allows.
+/// The maximum number of blobs in a block. It exceeds the limit of every fork planned so far.
 pub(crate) const BLOBS_AT_MOST: usize = 32;
-/// KiB of transactions in a payload at most: with every blob, the block still fits into a request in JSON.
+/// The maximum size of a payload's transactions, in KiB. Even with the maximum number of blobs, the block still fits into a JSON request.
 pub(crate) const PAYLOAD_KIB_AT_MOST: usize = 2048;
-/// How far the time in a registration with builders may be ahead of the clock, seconds.
+/// How far a builder registration's timestamp may be ahead of the clock, in seconds.
 pub(crate) const REGISTRATION_AHEAD_SECONDS: u64 = 10;
 /// `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`, in every preset.
 pub(crate) const WITHDRAWABILITY_DELAY_EPOCHS: u64 = 256;
 /// Epochs for which a fee recipient stays valid after the one in which a client sent it.
 pub(crate) const PREPARED_EPOCHS: u64 = 2;
 
-/// Blocks kept; the oldest are dropped first.
+/// The number of blocks kept in memory. The oldest are dropped first.
 pub(crate) const BLOCKS_KEPT: usize = 4096;
-/// Blocks whose bodies are kept.
+/// The number of recent blocks whose bodies are kept.
 pub(crate) const BODIES_KEPT: usize = 64;
-/// Epochs of duties, attestations and received messages kept.
+/// The number of epochs for which duties, attestations and received messages are kept.
 pub(crate) const EPOCHS_KEPT: u64 = 128;
-/// Signed attestations kept for each validator, to find contradictions.
+/// The number of signed attestations kept per validator, to detect slashable ones.
 pub(crate) const VOTES_KEPT: usize = 256;
-/// Validators a chain may have.
+/// The maximum number of validators on a chain.
 pub(crate) const VALIDATORS_AT_MOST: usize = 65_536;
-/// Events a slow reader may lag behind before it loses some.
+/// How many events a slow subscriber may fall behind before it loses some.
 pub(crate) const EVENTS_BUFFERED: usize = 8192;
-/// Bytes of a request's body at most: a block with every blob has a few.
+/// The maximum size of a request body. A block with the maximum number of blobs takes a few MiB.
 pub(crate) const BODY_BYTES: usize = 16 << 20;

@@ -28,18 +28,18 @@ pub(crate) struct Plan {
     pub(crate) parent_state_root: Root,
     pub(crate) randao_reveal: SignatureBytes,
     pub(crate) graffiti: Graffiti,
-    /// At most [`AGGREGATES`].
+    /// The aggregated attestations to include, at most [`AGGREGATES`].
     pub(crate) aggregates: Vec<Aggregate>,
-    /// At most [`EXITS`].
+    /// The voluntary exits to include, at most [`EXITS`].
     pub(crate) exits: Vec<SignedVoluntaryExit>,
     pub(crate) sync: SyncSignature,
-    /// Payload attestations for the slot before, since Gloas; at most [`PAYLOAD_VOTES`].
+    /// The payload attestations for the previous slot (since Gloas), at most [`PAYLOAD_VOTES`].
     pub(crate) payload_votes: Vec<PayloadVotes>,
     pub(crate) payload: Payload,
     pub(crate) filling: Filling,
     /// Whether the payload is a builder's, with transactions that only it knows.
     pub(crate) by_builder: bool,
-    /// Which builder that is, from Gloas on.
+    /// The builder that supplies the payload if `by_builder` is set (since Gloas).
     pub(crate) winner: crate::builders::Builder,
     /// The domain of a builder's signature in the slot, since Gloas.
     pub(crate) builder_domain: Domain,
@@ -50,7 +50,7 @@ pub(crate) struct Plan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Aggregate {
     pub(crate) data: AttestationData,
-    /// The committees, rising.
+    /// The committee indices, in ascending order.
     pub(crate) committees: Vec<CommitteeIndex>,
     /// A bit for each member of the committees, one committee after the other.
     pub(crate) bits: Vec<bool>,
@@ -60,7 +60,7 @@ pub(crate) struct Aggregate {
 /// The sync committee's signature over the parent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SyncSignature {
-    /// The seats that signed, rising.
+    /// The sync committee positions that signed, in ascending order.
     pub(crate) positions: Vec<usize>,
     pub(crate) signature: SignatureBytes,
 }
@@ -69,7 +69,7 @@ pub(crate) struct SyncSignature {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadVotes {
     pub(crate) data: PayloadAttestationData,
-    /// The seats that voted, rising.
+    /// The payload committee positions that attested, in ascending order.
     pub(crate) positions: Vec<usize>,
     pub(crate) signature: SignatureBytes,
 }
@@ -94,16 +94,16 @@ pub(crate) struct Content {
     pub(crate) payload: PayloadContent,
 }
 
-/// What a block has of its payload.
+/// The payload-related part of a block: the full payload before Gloas, and a bid since Gloas.
 #[derive(Clone, Debug)]
 pub(crate) enum PayloadContent {
-    /// All of it, before Gloas.
+    /// The full payload, before Gloas.
     Whole(WholePayload),
-    /// A bid for a payload, and the payload attestations for the slot before.
+    /// A bid for a payload, and the payload attestations for the previous slot.
     Promised {
-        /// The promise.
+        /// The signed bid that commits to the payload.
         bid: Box<SignedExecutionPayloadBid>,
-        /// The attestations.
+        /// The payload attestations for the previous slot.
         votes: Vec<PayloadVotes>,
     },
 }
@@ -120,11 +120,11 @@ pub(crate) struct WholePayload {
     pub(crate) blobs_belong: bool,
 }
 
-/// Aggregates in a block at most: `MAX_ATTESTATIONS_ELECTRA`.
+/// The maximum number of aggregates in a block: `MAX_ATTESTATIONS_ELECTRA`.
 pub(crate) const AGGREGATES: usize = 8;
-/// Exits in a block at most: `MAX_VOLUNTARY_EXITS`.
+/// The maximum number of exits in a block: `MAX_VOLUNTARY_EXITS`.
 pub(crate) const EXITS: usize = 16;
-/// Aggregated payload attestations in a block at most: `MAX_PAYLOAD_ATTESTATIONS`.
+/// The maximum number of aggregated payload attestations in a block: `MAX_PAYLOAD_ATTESTATIONS`.
 pub(crate) const PAYLOAD_VOTES: usize = 4;
 
 impl SyncSignature {
@@ -135,7 +135,7 @@ impl SyncSignature {
 }
 
 impl PayloadContent {
-    /// Where the payload's fees go; of a builder's bid, where it pays.
+    /// Returns the payload's fee recipient. For a builder's bid, this is the address that the builder pays.
     pub(crate) fn fee_recipient(&self) -> Address {
         match self {
             PayloadContent::Whole(whole) => whole.payload.fee_recipient,
@@ -152,8 +152,8 @@ impl PayloadContent {
     }
 }
 
-/// Builds the block, with the state root and the block hash that validation computes. A block of Gloas comes with its
-/// payload unless that is a builder's.
+/// Builds the block, with the state root and block hash that validation expects. A Gloas block comes with its payload, unless a builder
+/// supplies the payload.
 pub(crate) fn assemble(preset: Preset, plan: &Plan) -> Proposal {
     match (preset, plan.fork >= Fork::Gloas) {
         (Preset::Mainnet, false) => mainnet::fulu::assemble(plan),
@@ -163,8 +163,8 @@ pub(crate) fn assemble(preset: Preset, plan: &Plan) -> Proposal {
     }
 }
 
-/// The form of a full proposal without what only its beacon node or builder has: transactions and blobs before Gloas,
-/// the whole payload since.
+/// Strips a full proposal of the parts that only its beacon node or builder has: the transactions and blobs before Gloas, and the whole
+/// payload since Gloas.
 pub(crate) fn blind(proposal: &Proposal) -> Result<Proposal, DecodeError> {
     match (proposal.preset(), proposal.fork() >= Fork::Gloas) {
         (Preset::Mainnet, false) => mainnet::fulu::blind(proposal.to_ssz()),
@@ -184,7 +184,7 @@ pub(crate) fn without_blobs(signed: &SignedProposal) -> Result<SignedProposal, D
     Ok(bare?.sign(signed.signature()))
 }
 
-/// Reads a signed block, which is full if it is older than Gloas.
+/// Decodes the parts of a block that validation needs. A pre-Gloas block must not be blinded.
 pub(crate) fn content(proposal: &Proposal) -> Result<Content, DecodeError> {
     match (proposal.preset(), proposal.fork() >= Fork::Gloas) {
         (Preset::Mainnet, false) => mainnet::fulu::content(proposal.to_ssz()),
@@ -202,8 +202,8 @@ pub(crate) fn empty_body_root(preset: Preset) -> Root {
     }
 }
 
-/// This chain has no states. Its "state root" after a block commits to the block and to the one before it, so that it
-/// can be checked without a state transition.
+/// Computes a block's stand-in state root, since this chain has no beacon states. The root commits to the block and to its parent's state
+/// root, so it can be checked without a state transition.
 pub(crate) fn state_root_after(parent_state_root: Root, header: &BeaconBlockHeader) -> Root {
     let mut hash = Sha256::new();
     hash.update(b"state after");

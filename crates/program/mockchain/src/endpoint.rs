@@ -1,4 +1,4 @@
-//! A beacon node while it runs: its address, its faults over time, and the requests that it got.
+//! The runtime state of a mock beacon node: its address, its fault schedule, and the requests that it has received.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,12 +14,13 @@ use crate::clock::Clock;
 use crate::constants::CLOCK_DISPARITY_NS;
 use crate::fault::Fault;
 
-/// Faults begin and end with a slot, and flapping goes in eighths of a slot.
+/// The number of time steps per slot. Faults start and end at slot boundaries, but flapping is timed in eighths of a slot.
 const STEPS_IN_SLOT: i64 = 8;
-/// The turns of a flapping beacon node do not fit into a slot, so that each duty meets it up and down.
+/// How many eighths of a slot a flapping beacon node stays up, and then down. The cycle does not divide a slot evenly, so each kind of duty
+/// encounters both states.
 const FLAPPING_STEPS: i64 = 3;
 
-/// A beacon node that is being served. Its clones are the same one.
+/// A handle to a running mock beacon node, for injecting faults and counting requests. Clones refer to the same node.
 #[derive(Clone, Debug)]
 pub struct Endpoint(Arc<Inner>);
 
@@ -31,13 +32,13 @@ struct Inner {
     slot_ns: i64,
     faults: watch::Sender<Vec<(Fault, Range<Slot>)>>,
     requests: Mutex<BTreeMap<String, u64>>,
-    /// The latest slot in which each route has refused its first request.
+    /// For each route, the latest slot in which its first request was rejected.
     refused: Mutex<BTreeMap<String, Slot>>,
-    /// The routes that have had their lapse.
+    /// The routes whose one transient fault has already occurred.
     faulted_routes: Mutex<BTreeSet<String>>,
     /// The latest slot whose block was requested too early.
     spoiled: Mutex<Option<Slot>>,
-    /// Until when it answers nothing, in nanoseconds since genesis.
+    /// The time until which the beacon node is too busy to respond, in nanoseconds since genesis.
     busy_until_ns: AtomicI64,
 }
 
@@ -58,27 +59,28 @@ impl Endpoint {
         }))
     }
 
-    /// Where its Beacon API is.
+    /// Returns the URL of this beacon node's Beacon API.
     pub fn url(&self) -> Url {
         self.0.url.clone()
     }
 
-    /// Gives it a fault from the current slot on. A beacon node that leaves the chain forgets that slot's block.
+    /// Injects a fault from the current slot on. If the fault makes the beacon node stop following the chain, the node forgets the current
+    /// slot's block.
     pub fn add(&self, fault: Fault) {
         self.add_during(fault, self.slot()..Slot(u64::MAX));
     }
 
-    /// Gives it a fault in some slots. Slot 0 includes the time before genesis.
+    /// Injects a fault for a range of slots. Slot 0 includes the time before genesis.
     pub fn add_during(&self, fault: Fault, slots: Range<Slot>) {
         self.0.faults.send_modify(|faults| faults.push((fault, slots)));
     }
 
-    /// Ends all its faults, also those that have not begun. Requests that hang stay unanswered.
+    /// Removes all faults, including those scheduled for later. Requests that are already hanging never get a response.
     pub fn heal(&self) {
         self.0.faults.send_modify(Vec::clear);
     }
 
-    /// The beacon node with its faults in a slot.
+    /// Returns the beacon node's settings, with the faults that apply in `slot`.
     pub fn node_in(&self, slot: Slot) -> BeaconNode {
         let mut node = self.0.node;
         for (fault, slots) in self.0.faults.borrow().iter().filter(|(_, slots)| slots.contains(&slot)) {
@@ -87,12 +89,13 @@ impl Endpoint {
         node
     }
 
-    /// Its requests since the last call, answered or not, by method and route: `GET /eth/v1/beacon/headers/{id}`.
+    /// Returns the number of requests since the last call, including those without a response. The keys are method and route, such as `GET
+    /// /eth/v1/beacon/headers/{id}`.
     pub fn take_requests(&self) -> BTreeMap<String, u64> {
         std::mem::take(&mut self.requests())
     }
 
-    /// Whether this is the route's first request in the present slot.
+    /// Whether this is the route's first request in the current slot.
     pub(crate) fn is_first_in_slot(&self, route: &str) -> bool {
         let slot = self.slot();
         self.0
@@ -103,7 +106,7 @@ impl Endpoint {
             != Some(slot)
     }
 
-    /// Notes that the route has its lapse now. Returns false if it has had one before.
+    /// Uses up the route's one transient fault. Returns false if it was already used.
     pub(crate) fn take_transient_fault(&self, route: &str) -> bool {
         self.0
             .faulted_routes
@@ -112,7 +115,7 @@ impl Endpoint {
             .insert(route.to_owned())
     }
 
-    /// Whether this request for the slot's block comes too early, or an earlier one did.
+    /// Whether this block request, or an earlier one for the same slot, came too early.
     pub(crate) fn is_spoiled(&self, slot: Slot) -> bool {
         let mut spoiled = self.0.spoiled.lock().expect("nothing panics while it holds the slot");
         let begins_ns = i64::try_from(slot.0).unwrap_or(i64::MAX).saturating_mul(self.0.slot_ns);
@@ -126,12 +129,12 @@ impl Endpoint {
         *self.requests().entry(route).or_default() += 1;
     }
 
-    /// Keeps it from answering for so many eighths of a slot.
+    /// Keeps the beacon node from responding for `steps` eighths of a slot.
     pub(crate) fn occupy(&self, steps: i64) {
         self.0.busy_until_ns.fetch_max(self.0.clock.now_ns() + steps * self.step_ns(), Ordering::Relaxed);
     }
 
-    /// Waits until that time is over.
+    /// Waits until the busy period set by `occupy` is over.
     pub(crate) async fn until_free(&self) {
         let until_ns = self.0.busy_until_ns.load(Ordering::Relaxed);
         if until_ns > self.0.clock.now_ns() {
@@ -149,13 +152,13 @@ impl Endpoint {
         self.node_in(self.slot())
     }
 
-    /// Whether it flaps and is down now.
+    /// Whether the beacon node is flapping and currently down.
     pub(crate) fn is_down(&self) -> bool {
         let turn = self.0.clock.now_ns().div_euclid(FLAPPING_STEPS * self.step_ns());
         self.node().behaviour.is_flapping && turn % 2 != 0
     }
 
-    /// Waits until a condition on its faults holds.
+    /// Waits until `holds` returns true. The condition is rechecked whenever the faults change, and every eighth of a slot.
     pub(crate) async fn until(&self, holds: impl Fn(&Endpoint) -> bool) {
         let mut changes = self.0.faults.subscribe();
         loop {

@@ -1,4 +1,4 @@
-//! Why a chain cannot start. A refused message is no error, but a [`Rejection`](crate::Rejection).
+//! The errors that prevent a chain from starting. An invalid message yields a [`Rejection`](crate::Rejection) instead.
 
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ pub enum Error {
     Listen {
         /// The address.
         address: SocketAddr,
-        /// The error of the operating system.
+        /// The operating system's error.
         why: std::io::Error,
     },
 }

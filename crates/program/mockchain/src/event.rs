@@ -1,4 +1,4 @@
-//! The events of the chain.
+//! The events that the chain emits, and their encoding for the Beacon API's event stream.
 
 use eth::{
     Attestation, Checkpoint, Epoch, Fork, Hash32, PayloadAttestationMessage, Root,
@@ -7,40 +7,40 @@ use eth::{
 };
 use serde_json::{Value, json};
 
-/// Something that happened to the chain.
+/// An event that the chain publishes to its subscribers and on the Beacon API's event stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// There is a new head.
     Head {
-        /// Its slot.
+        /// The head block's slot.
         slot: Slot,
-        /// The block.
+        /// The head block's root.
         block: Root,
-        /// The state after it.
+        /// The head block's state root.
         state: Root,
-        /// Whether it is the first block of its epoch.
+        /// Whether the head is the first block of its epoch.
         epoch_transition: bool,
-        /// What the attester duties of this epoch depend on.
+        /// The dependent root of this epoch's attester duties.
         previous_duty_dependent_root: Root,
-        /// What the attester duties of the next epoch depend on.
+        /// The dependent root of the next epoch's attester duties.
         current_duty_dependent_root: Root,
-        /// The fork of its slot.
+        /// The fork that is active in the head's slot.
         fork: Fork,
-        /// Whether its payload is there.
+        /// Whether the head block's payload has arrived.
         has_payload: bool,
     },
     /// A block was accepted.
     Block {
-        /// Its slot.
+        /// The block's slot.
         slot: Slot,
-        /// The block.
+        /// The block's root.
         block: Root,
     },
-    /// A checkpoint became final.
+    /// A checkpoint was finalized.
     Finalized {
         /// The checkpoint.
         checkpoint: Checkpoint,
-        /// The state after the block that made it so.
+        /// The state root of the block that finalized the checkpoint.
         state: Root,
     },
     /// The new head is on another branch than the old one. A `Head` event follows.
@@ -55,17 +55,17 @@ pub enum Event {
     Exit(SignedVoluntaryExit),
     /// The next block will slash this validator.
     Slashing(ValidatorIndex),
-    /// The payload of a block is there. Since Gloas it comes after the block.
+    /// A block's payload has arrived. Since Gloas, the payload is published after the block.
     Payload {
         /// The slot of the block.
         slot: Slot,
-        /// The block.
+        /// The root of the payload's beacon block.
         block: Root,
-        /// Who built the payload.
+        /// The index of the payload's builder.
         builder_index: u64,
         /// The payload's hash.
         block_hash: Hash32,
-        /// The head, if it is the payload's block.
+        /// The updated `Head` event, if the payload's block is the head.
         head: Option<Box<Event>>,
     },
     /// A payload attestation was accepted.
@@ -74,26 +74,26 @@ pub enum Event {
     Preferences(SignedProposerPreferences),
 }
 
-/// A change to another branch.
+/// A chain reorg: the head has switched to another branch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reorganization {
     /// The new head's slot.
     pub slot: Slot,
     /// The new head's epoch.
     pub epoch: Epoch,
-    /// Slots from the last block in common to the old head.
+    /// The number of slots from the common ancestor to the old head.
     pub depth: u64,
-    /// The block that was the head.
+    /// The old head's block root.
     pub old_head: Root,
-    /// The block that is the head.
+    /// The new head's block root.
     pub new_head: Root,
-    /// The state after the old head.
+    /// The old head's state root.
     pub old_state: Root,
-    /// The state after the new head.
+    /// The new head's state root.
     pub new_state: Root,
 }
 
-/// All topics of the Beacon API. Most of them have no events here.
+/// All event topics of the Beacon API. This chain never emits most of them.
 const TOPICS: [&str; 26] = [
     "attestation",
     "attester_slashing",
@@ -129,7 +129,7 @@ impl Event {
         TOPICS.contains(&topic)
     }
 
-    /// The topic in the Beacon API.
+    /// Returns the event's Beacon API topic.
     pub fn topic(&self) -> &'static str {
         match self {
             Event::Head { .. } => "head",
@@ -147,7 +147,7 @@ impl Event {
         }
     }
 
-    /// The block without which a beacon node cannot announce the event.
+    /// Returns the block that a beacon node must have seen before it can announce this event.
     pub(crate) fn block(&self) -> Option<Root> {
         match self {
             Event::Head { block, .. } | Event::Block { block, .. } | Event::Payload { block, .. } => {
@@ -158,7 +158,7 @@ impl Event {
         }
     }
 
-    /// The server-sent events for it: topic and data.
+    /// Returns the server-sent events that announce this event, each as a topic and its data.
     pub(crate) fn sse_events(&self) -> Vec<(&'static str, Value)> {
         let mut sse_events = vec![(self.topic(), self.to_json())];
         match self {
@@ -173,7 +173,7 @@ impl Event {
         sse_events
     }
 
-    /// The newer form of a head event. It comes again when the head's payload is there.
+    /// Returns the `head_v2` form of a head event. It is sent again when the head's payload arrives.
     fn head_v2(&self) -> Option<(&'static str, Value)> {
         let Event::Head { fork, has_payload, .. } = self else { return None };
         let mut head = self.to_json();
@@ -188,7 +188,7 @@ impl Event {
         Some(("head_v2", json!({ "version": fork, "data": head })))
     }
 
-    /// The data in the Beacon API.
+    /// Returns the event's data in the Beacon API's JSON format.
     pub fn to_json(&self) -> Value {
         match self {
             Event::Head {

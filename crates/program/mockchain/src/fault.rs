@@ -1,82 +1,85 @@
-//! What can be wrong with a beacon node, or merely worse than at another.
+//! The faults that can be injected into a mock beacon node, from outright failures to merely worse performance.
 
 use std::str::FromStr;
 
 use eth::Slot;
 
-/// The longest delay of blocks or answers.
+/// The maximum configurable delay for blocks or responses.
 const DELAY_MS_AT_MOST: u64 = 60_000;
 
-/// A way in which a beacon node departs from a healthy one. Several may hold at once. Unless it hangs, is down or keeps blocks, it
-/// still passes on what is published to it.
+/// A way in which a mock beacon node deviates from a healthy one. Several faults may apply at once. The node still broadcasts what is
+/// published to it, unless it is hung, is down or has `KeepsBlocks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// It sees and announces each block this many milliseconds later.
+    /// The beacon node sees and announces each block this many milliseconds late.
     Later(u32),
-    /// Each answer takes this many milliseconds. Its events are in time.
+    /// Each response takes this many milliseconds. Events are not delayed.
     Slow(u32),
-    /// It answers the first request of each route in each slot with 503.
+    /// The beacon node responds with 503 to the first request on each route in each slot.
     RefusesOnce,
     /// The first request of each route goes wrong in this way, and all later ones succeed.
     TransientFault(TransientFault),
-    /// It accepts connections and answers nothing, and its event streams are silent.
+    /// The beacon node accepts connections but never responds, and its event streams are silent.
     Hung,
-    /// It sees no more blocks. It calls itself synced, with its execution client online, and serves duties on its old head.
+    /// The beacon node stops seeing new blocks. It still reports that it is synced and that its execution client is online, and serves
+    /// duties from its old head.
     Stale,
-    /// It follows the chain without verifying payloads. It says so, and serves nothing that a validator would sign.
+    /// The beacon node follows the chain without verifying payloads. It reports that it is optimistic, and serves nothing that a validator
+    /// would sign.
     Optimistic,
-    /// It sees no more blocks. It says so, and serves no duties.
+    /// The beacon node stops seeing new blocks, reports that it is syncing, and serves no duties.
     Syncing,
-    /// It looks healthy, but follows a fork that the chain does not know. The fork has a block at the start of each slot, and justifies
-    /// checkpoints of its own. Beacon nodes that leave the chain in the same slot are on the same fork.
+    /// The beacon node looks healthy, but follows a fork that the chain does not accept. The fork has a block at the start of each slot,
+    /// and justifies its own checkpoints. Beacon nodes that leave the chain in the same slot are on the same fork.
     OtherFork,
-    /// At the start of each slot it announces a head that it cannot serve.
+    /// At the start of each slot, the beacon node announces a head that it cannot serve.
     PhantomHeads,
-    /// It is up and down in turns of three eighths of a slot. While it is down, its event streams end and it answers with 503.
+    /// The beacon node alternates between up and down every three eighths of a slot. While it is down, its event streams end and it
+    /// responds with 503.
     Flapping,
-    /// It announces its head about a thousand times a second; with phantom heads, a new one each time.
+    /// The beacon node announces its head about a thousand times per second. With `PhantomHeads`, it announces a new head each time.
     Flooding,
-    /// Its answers never end, and neither does the first line of its event streams.
+    /// Response bodies never end, and neither does the first line of an event stream.
     Endless,
-    /// It claims the highest possible value for its blocks.
+    /// The beacon node claims the highest possible value for its blocks.
     Overstating,
-    /// Its payloads are worth this many Gwei instead of one.
+    /// The beacon node values its payloads at this many Gwei instead of one.
     Value(u64),
-    /// Its aggregates and contributions have the signatures of only this percentage of a committee.
+    /// The beacon node's aggregates and contributions contain signatures from only this percentage of a committee.
     Fullness(u8),
-    /// It lacks the second version of the request for its clients.
+    /// The beacon node does not support `/eth/v2/node/version`.
     V1Only,
-    /// It accepts a self-built block and passes it on to nobody, as one that has just lost its peers.
+    /// The beacon node accepts a self-built block but does not broadcast it, as if it had just lost its peers.
     KeepsBlocks,
-    /// It has the habits of the consensus client that it claims to run.
+    /// The beacon node imitates the quirks of the consensus client that it claims to run.
     Habits,
-    /// It fails at building blocks.
+    /// Block production fails in this way.
     Build(BuildFault),
 }
 
 /// What goes wrong with a single request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransientFault {
-    /// It has no effect, and is never answered.
+    /// The request has no effect, and never gets a response.
     Lost,
-    /// Its answer takes a quarter of a slot.
+    /// The response takes a quarter of a slot.
     Late,
-    /// It is answered with status 500.
+    /// The request fails with status 500.
     Refused,
-    /// It has no effect, and the connection breaks during the answer.
+    /// The request has no effect, and the connection breaks in the middle of the response.
     CutOff,
-    /// It seems to succeed. But a list has no items, another answer has no content, and a submission reaches nobody.
+    /// The request appears to succeed, but a list comes back empty, any other response has no body, and a submission is discarded.
     Empty,
 }
 
-/// A fault that shows only when a beacon node is asked for a block.
+/// A beacon node fault that affects only block production requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BuildFault {
-    /// It never answers.
+    /// The beacon node never responds to a block production request.
     Silent,
-    /// The block pays another address.
+    /// The block pays the wrong fee recipient.
     WrongFeeRecipient,
-    /// The block builds on one that no other beacon node knows.
+    /// The block builds on a parent that no other beacon node knows.
     UnknownParent,
 }
 
@@ -108,16 +111,16 @@ const WITHOUT_NUMBER: [(&str, Fault); 22] = [
 /// The blocks that a beacon node follows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum View {
-    /// Those of the chain.
+    /// The beacon node follows all of the chain's blocks.
     #[default]
     Current,
-    /// Those of the chain before this slot.
+    /// The beacon node sees only the chain's blocks before this slot.
     Frozen(Slot),
-    /// Those of the chain before this slot, and then those of the fork that begins in it.
+    /// The beacon node follows the chain before this slot, and then a separate fork that starts in this slot.
     Forked(Slot),
 }
 
-/// The sum of a beacon node's faults. The default has none; [`Endpoint::add`](crate::Endpoint::add) adds them.
+/// The combined effect of a beacon node's faults. The default is healthy, and [`Endpoint::add`](crate::Endpoint::add) adds faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Behaviour {
     pub(crate) view: View,
@@ -142,7 +145,7 @@ pub struct Behaviour {
 }
 
 impl Behaviour {
-    /// With one more fault, which began in a slot. Of two faults that contradict each other, the one that is added later holds.
+    /// Adds a fault that started in slot `from`. If two faults conflict, the one added later wins.
     pub(crate) fn with(mut self, fault: Fault, from: Slot) -> Behaviour {
         match fault {
             Fault::Later(ms) => self.later_ms = ms,
@@ -171,14 +174,14 @@ impl Behaviour {
         self
     }
 
-    /// Whether it announces every block of the chain, and serves attestation data for it.
+    /// Whether the beacon node announces every block of the chain, and serves attestation data for each.
     pub fn serves_the_head(&self) -> bool {
         self.view == View::Current
             && !(self.is_hung || self.is_optimistic || self.is_flapping || self.is_endless)
     }
 }
 
-/// A name such as `hung`, or a name with a number such as `later:300`.
+/// Parses a fault name such as `hung`, or a name with a number such as `later:300`.
 impl FromStr for Fault {
     type Err = String;
 

@@ -1,4 +1,4 @@
-//! Justification and finalization, as the consensus specification has them.
+//! Justification and finalization, following the consensus specification.
 
 use eth::{Checkpoint, Epoch};
 
@@ -21,7 +21,8 @@ pub(crate) struct Support {
 }
 
 impl Finality {
-    /// The state after `current`'s epoch ended (`process_justification_and_finalization`); validators weigh the same.
+    /// Returns the checkpoints after the end of `current`'s epoch (`process_justification_and_finalization`). All validators have equal
+    /// weight.
     pub(crate) fn end_epoch(mut self, previous: Support, current: Support, validators: u64) -> Finality {
         let epoch = current.checkpoint.epoch;
         if epoch <= Epoch(1) {

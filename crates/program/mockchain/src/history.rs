@@ -9,7 +9,7 @@ use eth::{AttestationData, Container, Epoch, Root, SignatureBytes, Slot, Validat
 use super::constants::{BLOCKS_KEPT, VOTES_KEPT};
 use super::rejection::Rejection;
 
-/// The signed attestations and blocks.
+/// A record of the signed attestations and blocks, used to detect slashable messages.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     votes: BTreeMap<ValidatorIndex, VecDeque<Vote>>,
@@ -22,7 +22,7 @@ struct Vote {
     target: Epoch,
     root: Root,
     signature: SignatureBytes,
-    /// A description of the earlier attestation that it contradicts.
+    /// A description of the earlier attestation that this one conflicts with, if any.
     contradicts: Option<String>,
 }
 

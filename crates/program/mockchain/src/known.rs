@@ -1,4 +1,4 @@
-//! The accepted messages, to recognise duplicates: each node of a cluster submits the same.
+//! Remembers accepted messages in order to recognise duplicates, since every node of a cluster submits the same messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,12 +6,12 @@
 //!                    schedule   tree   finality   history   pool   message_log
 //! ```
 //!
-//! The chain is at Fulu from genesis on. Of a beacon state it has only the head's validators and balances, and the "state root" of
-//! a block is a hash over the blocks before it. In a rehearsal ([`ChainConfig::rehearsal`]) it also takes deposits and
-//! a wallet's requests. Everything that duties depend on is as on a real chain: committees, aggregators, the sync committee,
-//! proposers, parents, checkpoints, justification, exits and slashing rules. A [`Scenario`] adds a builder, blobs, a
-//! reorg, or a network that includes only aggregated attestations. A chain may have several [`BeaconNode`]s, which share its messages
-//! but build blocks of their own. Each is an [`Endpoint`], whose [`Fault`]s give it a view of its own.
+//! The chain starts at Fulu. Instead of a full beacon state it keeps only the head's validators and balances, and a block's "state root" is
+//! a hash over the preceding blocks. In a rehearsal ([`ChainConfig::rehearsal`]) it also accepts deposits and wallet requests. Everything
+//! that duties depend on works as on a real chain: committees, aggregators, the sync committee, proposers, parents, checkpoints,
+//! justification, exits and slashing rules. A [`Scenario`] adds a builder, blobs, a reorg, or a network that includes only aggregated
+//! attestations. A chain may have several [`BeaconNode`]s, which share its messages but build their own blocks. Each is served as an
+//! [`Endpoint`], whose [`Fault`]s give it its own view of the chain.
 //!
 //! **Never here:** code that a production cluster needs; nodes and validator clients (`devnet`).
 //!
@@ -78,10 +78,10 @@ pub use verdict::{Departure, Duty, EpochTally, FeeRecipient, Miss, Tally, Verdic
 
 use self::state::ChainState;
 
-/// Batches of signatures verified at the same time.
+/// The maximum number of signature batches that are verified concurrently.
 const VERIFICATIONS: usize = 2;
 
-/// A running chain. Ends when dropped.
+/// A running mock beacon chain with its Beacon API server. It stops when dropped.
 #[derive(Debug)]
 pub struct Chain {
     shared: Arc<Shared>,
@@ -95,7 +95,7 @@ pub(crate) struct Shared {
     clock: Clock,
     events: broadcast::Sender<Event>,
     verifications: Semaphore,
-    /// Held while a request of validator messages is validated.
+    /// Held while a request's validator messages are validated, so that only one request is validated at a time.
     one_request: Semaphore,
     /// Held while a block is validated.
     one_block: Semaphore,
@@ -114,10 +114,10 @@ pub struct ChainStatus {
 }
 
 impl Chain {
-    /// Starts a chain with the machine's clock.
+    /// Starts a chain that runs on the system clock.
     ///
     /// # Errors
-    /// [`Error::Options`] when the configuration makes no chain, [`Error::Listen`] when the address is taken.
+    /// [`Error::Options`] if the configuration is invalid, [`Error::Listen`] if the address is in use.
     pub async fn start(config: ChainConfig) -> Result<Chain, Error> {
         let clock = Clock::Wall { genesis_time: config.genesis_time };
         Chain::start_by(clock, config).await
@@ -154,10 +154,10 @@ impl Chain {
         Ok(Chain { shared, address, server })
     }
 
-    /// Serves the chain as one more beacon node, on a free port, until the chain ends.
+    /// Starts an additional beacon node for this chain on a free port. It runs until the chain stops.
     ///
     /// # Errors
-    /// [`Error::Listen`] when no port is free.
+    /// [`Error::Listen`] if no port is free.
     pub async fn add_beacon_node(&self, node: BeaconNode) -> Result<Endpoint, Error> {
         let address = SocketAddr::new(self.address.ip(), 0);
         let listen_error = |why| Error::Listen { address, why };
@@ -169,12 +169,12 @@ impl Chain {
         Ok(endpoint)
     }
 
-    /// Where the Beacon API is.
+    /// Returns the URL of the default beacon node's Beacon API.
     pub fn url(&self) -> Url {
         url(self.address)
     }
 
-    /// Where it listens.
+    /// Returns the address on which the default beacon node listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -189,7 +189,7 @@ impl Chain {
         self.shared.clock.now_ns()
     }
 
-    /// The head and the checkpoints of a chain.
+    /// Returns the head slot and the justified and finalized epochs.
     pub fn status(&self) -> ChainStatus {
         let state = self.shared.state();
         let head = state.tree().head();
@@ -205,23 +205,23 @@ impl Chain {
         self.shared.state().messages().clone()
     }
 
-    /// What the chain of a rehearsal has seen so far.
+    /// Returns the rehearsal's report on the deposited validators so far.
     pub fn verdict(&self) -> Verdict {
         self.shared.state().verdict(self.now_ns())
     }
 
     /// Brings Gloas forward to the first epoch for which running nodes can prepare, and returns the fork's epoch. From then on the
-    /// validators that came by a deposit get every second block, so that a rehearsal soon shows each relay.
+    /// deposited validators propose every second block, so that a rehearsal soon exercises each relay.
     pub fn hasten_gloas(&self) -> Epoch {
         self.shared.state().hasten_gloas(self.now_ns())
     }
 
-    /// Makes this validator the proposer of a slot. No client may have asked for the proposers of that epoch yet.
+    /// Makes this validator the proposer of `slot`. Must be called before any client requests that epoch's proposer duties.
     pub fn give_block(&self, slot: Slot, validator: eth::ValidatorIndex) {
         self.shared.state().give_block(slot, validator);
     }
 
-    /// The state of a slot's duties so far.
+    /// Returns the slot's expected duties, and which of them have been performed so far.
     pub fn slot(&self, slot: Slot) -> SlotOutcome {
         self.shared.state().slot_outcome(slot)
     }
@@ -248,8 +248,8 @@ impl Chain {
         self.shared.state().schedule().is_active(validator, epoch)
     }
 
-    /// The fee recipient of a validator's block in a slot, if its client sent it in that epoch or the two before, or since Gloas if
-    /// it sent proposer preferences.
+    /// Returns the fee recipient for a validator's block in `slot`, if its client sent one in that epoch or the previous two. Since Gloas,
+    /// the fee recipient comes from the proposer preferences.
     pub fn prepared(&self, validator: ValidatorIndex, slot: Slot) -> Option<Address> {
         self.shared.state().fee_recipient(validator, slot)
     }
@@ -259,24 +259,24 @@ impl Chain {
         self.shared.state().tree().inclusion(slot, validator)
     }
 
-    /// The head that a correct attestation of a slot names.
+    /// Returns the head root that a correct attestation for `slot` contains.
     pub fn right_head(&self, slot: Slot) -> Option<Root> {
         let state = self.shared.state();
         state.tree().ancestor(&state.tree().head().root, slot).map(|block| block.root)
     }
 
-    /// The members of the payload committee of a slot, by seat; none before Gloas.
+    /// Returns the members of the slot's payload committee, by position. Empty before Gloas.
     pub fn payload_committee(&self, slot: Slot) -> Vec<ValidatorIndex> {
         let state = self.shared.state();
         if state.fork_of(slot) < Fork::Gloas { Vec::new() } else { state.schedule().payload_committee(slot) }
     }
 
-    /// All events from now on.
+    /// Subscribes to all future events.
     pub fn subscribe(&self) -> broadcast::Receiver<Event> {
         self.shared.events.subscribe()
     }
 
-    /// Ends the chain; open requests are cut off.
+    /// Stops the chain and aborts pending requests.
     pub async fn stop(mut self) {
         self.shared.ended.cancel();
         // The server ends after its streams. Its result has no information.

@@ -1,4 +1,4 @@
-//! The message log: accepted messages with their time of arrival, and the reasons of refusals.
+//! The message log: accepted messages with their arrival times, and the reasons for rejections.
 
 mod outcome;
 mod received;
@@ -18,17 +18,18 @@ pub use received::{
 
 use super::rejection::Rejection;
 
-/// Rejections kept as text. All are counted.
+/// The number of recent rejections that are kept as text. All rejections are counted.
 const REJECTIONS_KEPT: usize = 64;
 
-/// The accepted messages by duty, each as it first arrived.
+/// The chain's record of accepted messages, by duty. Only the first arrival of each message is recorded.
 #[derive(Clone, Debug, Default)]
 pub struct MessageLog {
     pub(crate) attestations: BTreeMap<(Slot, ValidatorIndex), Attested>,
     /// All attestations with valid signatures, also the refused ones.
     pub(crate) votes: BTreeMap<Slot, BTreeSet<(ValidatorIndex, AttestationData)>>,
     pub(crate) proposals: BTreeMap<Slot, Proposed>,
-    /// When a block was ready, after its slot's start, by the number of the beacon node that built it.
+    /// When each produced block was ready, in nanoseconds after its slot's start. Keyed by slot, block root, and the number of the beacon
+    /// node that built it.
     pub(crate) builds: BTreeMap<(Slot, Root, u8), i64>,
     pub(crate) aggregates: BTreeMap<(Slot, CommitteeIndex, ValidatorIndex), Aggregated>,
     pub(crate) sync_messages: BTreeMap<(Slot, ValidatorIndex), SyncSigned>,
@@ -46,15 +47,16 @@ pub struct MessageLog {
 /// Counts of received messages and signatures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Signatures verified: of messages, in them, and in blocks.
+    /// The number of signatures verified, including those nested in messages and blocks.
     pub signatures_checked: u64,
-    /// Those that were wrong.
+    /// The number of signatures that failed verification.
     pub signatures_wrong: u64,
-    /// Duplicates: each node of a cluster submits the same messages.
+    /// The number of duplicate messages. These are expected, because every node of a cluster submits the same messages.
     pub duplicates: u64,
     /// Slashable messages with valid signatures.
     pub slashable: u64,
-    /// Attestations with valid signatures whose source or target is of a fork that the chain holds invalid. All are refused.
+    /// The number of validly signed attestations whose source or target is on a fork that the chain considers invalid. All of them are
+    /// rejected.
     pub other_fork: u64,
     /// Messages refused for any reason, slashable ones included.
     pub rejected: u64,
@@ -66,7 +68,7 @@ impl MessageLog {
         self.counts
     }
 
-    /// The latest refusals, in words.
+    /// Returns descriptions of the latest rejections.
     pub fn rejections(&self) -> impl Iterator<Item = &str> {
         self.rejections.iter().map(String::as_str)
     }
@@ -106,7 +108,7 @@ impl MessageLog {
         self.contributions.range(of_part).map(|((.., aggregator), contributed)| (*aggregator, contributed))
     }
 
-    /// The registrations with builders that came in an epoch, by validator.
+    /// Returns the builder registrations received in an epoch, by validator.
     pub fn registrations(&self, epoch: Epoch) -> impl Iterator<Item = (ValidatorIndex, &Registered)> {
         let of_epoch = (epoch, ValidatorIndex(0))..=(epoch, ValidatorIndex(u64::MAX));
         self.registrations.range(of_epoch).map(|((_, validator), registered)| (*validator, registered))
@@ -117,7 +119,7 @@ impl MessageLog {
         self.exits.iter().map(|(validator, exited)| (*validator, exited))
     }
 
-    /// The payload of a slot's block, if it came apart from the block (Gloas).
+    /// Returns the payload of the slot's block, if it arrived separately from the block (Gloas).
     pub fn payload(&self, slot: Slot) -> Option<&Revealed> {
         self.payloads.get(&slot)
     }
@@ -127,7 +129,7 @@ impl MessageLog {
         self.payload_votes.get(&(slot, validator))
     }
 
-    /// What the proposer of a slot asked for.
+    /// Returns the proposer preferences received for a slot.
     pub fn preferences(&self, slot: Slot) -> Option<&Preferred> {
         self.preferences.get(&slot)
     }

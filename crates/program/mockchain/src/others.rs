@@ -1,6 +1,7 @@
-//! The rest of the network in a rehearsal: validators of the chain's own, so that it grows and finalizes without a cluster.
+//! The built-in validators that stand in for the rest of the network in a rehearsal, so that the chain grows and finalizes without a
+//! cluster.
 //!
-//! They propose, attest and sign in the sync committee, but neither aggregate nor vote on payloads. Their messages are validated like all
+//! They propose, attest and sign sync committee messages, but do not aggregate or attest to payloads. Their messages are validated like any
 //! others.
 
 use std::sync::Arc;
@@ -17,8 +18,8 @@ use crate::keys::interop_key;
 use crate::state::{BlobSource, BlockRequest, ReceivedPayload};
 use crate::{Shared, validation};
 
-/// Does their duties in every slot, and has the chain count those of the other validators. A slot that the machine has slept
-/// through stays empty.
+/// Performs the built-in validators' duties in every slot, and has the chain tally the deposited validators' duties. A slot that passes
+/// while the machine is asleep stays empty.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut slot = Slot(0);
     loop {
@@ -35,7 +36,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// A refusal is in the message log.
+/// Proposes the slot's block if a built-in validator is the proposer. A rejection is only recorded in the message log.
 async fn propose(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
     let proposer = shared.state().schedule().proposer(slot);
     if proposer.0 >= OTHERS {
@@ -97,7 +98,8 @@ async fn vote(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
     }
 }
 
-/// Whether a busy machine has let the slot pass. The chain would refuse its messages, and the reader would blame the cluster for that.
+/// Whether the slot has already ended, as can happen on a busy machine. The chain would reject late messages, and the user would blame the
+/// cluster for that.
 fn is_over(shared: &Shared, spec: &Spec, slot: Slot) -> bool {
     spec.slot_at_ns(shared.now_ns()) > slot
 }

@@ -1,4 +1,4 @@
-//! Attestations that no block includes yet.
+//! The pool of attestations that are waiting to be included in a block.
 
 mod aggregates;
 mod payload;
@@ -35,7 +35,7 @@ impl Pool {
         self.votes = self.votes.split_off(&slot);
     }
 
-    /// The attestations of `slots`, the latest first, each aggregated from the attesters for which `wanted` is true.
+    /// Aggregates the attestations of `slots`, latest first, using only the attesters for which `wanted` is true.
     pub(crate) fn aggregates(
         &self,
         slots: Range<Slot>,
@@ -58,8 +58,8 @@ impl Pool {
         self.votes.get(&slot)?.keys().find(|data| data.root() == data_root).copied()
     }
 
-    /// A bit for each member of a committee that signed the attestation data, and the aggregate signature. None without
-    /// attestations.
+    /// Aggregates a committee's attestations for `data`. Returns one participation bit per member and the aggregate signature, or `None` if
+    /// no member attested.
     pub(crate) fn gather(
         &self,
         data: &AttestationData,

@@ -2,7 +2,7 @@
 
 use eth::{CommitteeIndex, Epoch, Fork, PublicKeyBytes, Root, Slot, SubcommitteeIndex, ValidatorIndex};
 
-/// The reason for which a message was refused. It is always a fault of the sender.
+/// Why the chain rejected a message. A rejection is always the sender's fault.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// No such validator.
@@ -26,21 +26,21 @@ pub enum Rejection {
     /// No bit is set.
     #[error("no bit is set: the aggregate is empty")]
     EmptyAggregate,
-    /// An aggregate is of one committee.
+    /// The aggregate covers this many committees instead of exactly one.
     #[error("an aggregate is of exactly one committee, this one is of {0}")]
     CommitteeCount(usize),
-    /// The slot has fewer committees.
+    /// The slot has no committee with this index.
     #[error("there is no committee {0} in that slot")]
     UnknownCommittee(CommitteeIndex),
-    /// Not a bit for each member.
+    /// The number of aggregation bits differs from the committee size.
     #[error("the aggregate has {found} bits, its committee {expected} members")]
     BitCount {
-        /// Bits there are.
+        /// The number of bits in the aggregate.
         found: usize,
-        /// Members of the committee.
+        /// The number of committee members.
         expected: usize,
     },
-    /// The validator has sent a different message before. Only the first counts. This is not slashable.
+    /// The validator already sent a different message of this type for the slot, and only the first is accepted. This is not slashable.
     #[error("validator {validator} has sent another {what} for slot {slot}")]
     Second {
         /// The validator.
@@ -50,10 +50,10 @@ pub enum Rejection {
         /// The slot.
         slot: Slot,
     },
-    /// There are four subcommittees.
+    /// The subcommittee index is out of range: there are only four subcommittees.
     #[error("there is no sync subcommittee {0}")]
     UnknownSubcommittee(SubcommitteeIndex),
-    /// The validator has no seat.
+    /// The validator is not in the slot's sync committee.
     #[error("validator {validator} is not in the sync committee of slot {slot}")]
     NotInSyncCommittee {
         /// The validator.
@@ -61,7 +61,7 @@ pub enum Rejection {
         /// The slot.
         slot: Slot,
     },
-    /// The validator has no seat there.
+    /// The validator is not in this sync subcommittee.
     #[error("validator {validator} is not in sync subcommittee {subcommittee}")]
     NotInSubcommittee {
         /// The validator.
@@ -72,19 +72,19 @@ pub enum Rejection {
     /// The exit is for an epoch that has not begun.
     #[error("the exit is for epoch {0}, which has not begun")]
     ExitTooEarly(Epoch),
-    /// The validator has exited before.
+    /// The validator is already exiting or has exited.
     #[error("validator {0} is leaving already")]
     AlreadyLeaving(ValidatorIndex),
-    /// The chain keeps its last validator, since it needs one.
+    /// The chain's last validator cannot exit or be slashed, because the chain needs at least one.
     #[error("validator {0} is the last and has to stay")]
     LastValidator(ValidatorIndex),
     /// The validator is not active, or not for long enough.
     #[error("validator {0} has not been active for long enough")]
     TooYoung(ValidatorIndex),
-    /// No exit while a partial withdrawal is pending.
+    /// The validator cannot exit while it has a pending partial withdrawal.
     #[error("validator {0} waits for a partial withdrawal")]
     WithdrawalWaits(ValidatorIndex),
-    /// A transaction that a real chain would fail or pass over.
+    /// A real chain would revert or ignore this transaction.
     #[error("{0}")]
     Transaction(&'static str),
     /// A key's first deposit has an invalid signature.
@@ -95,7 +95,7 @@ pub enum Rejection {
     /// The amount of a deposit is out of range.
     #[error("the deposit of {0} is not between 1 and 2048 ETH")]
     DepositAmount(PublicKeyBytes),
-    /// The registry and the queue are full.
+    /// The validators and pending deposits together would exceed this limit.
     #[error("this chain takes at most {0} validators and waiting deposits together")]
     TooManyDeposits(usize),
     /// The registration's timestamp is in the future.
@@ -104,7 +104,7 @@ pub enum Rejection {
     /// The builder did not make this blinded block.
     #[error("no builder here knows the payload of block {0}")]
     UnknownPayload(Root),
-    /// A payload came without its blobs to a beacon node that did not build it.
+    /// A payload was submitted without its blobs to a beacon node that did not build it.
     #[error("this beacon node did not build block {0} and has no blobs for its payload")]
     NotBuiltHere(Root),
     /// The message contradicts an earlier one, which is slashable.
@@ -121,14 +121,14 @@ pub enum Rejection {
     /// The slot of the message is too old.
     #[error("slot {0} is too long ago")]
     TooLate(Slot),
-    /// Since Electra the committee index is not in the signed data. Since Gloas the index says whether the payload of an earlier
-    /// block is there.
+    /// The attestation data has the wrong `index`. Since Electra, this field no longer holds the committee index. Since Gloas, it says
+    /// whether the payload of an earlier slot's block is present.
     #[error("the index in the attestation's data must be {expected}")]
     DataIndex {
-        /// The right index.
+        /// The expected value of the attestation data's `index`.
         expected: u64,
     },
-    /// The validator does not attest in that slot and committee.
+    /// The validator is not assigned to this slot and committee.
     #[error("validator {validator} is not in that committee of slot {slot}")]
     WrongCommittee {
         /// The validator.
@@ -136,21 +136,21 @@ pub enum Rejection {
         /// The slot.
         slot: Slot,
     },
-    /// The target is not of the slot's epoch.
+    /// The target epoch is not the epoch of the attestation's slot.
     #[error("the target epoch {target} is not that of slot {slot}")]
     WrongTargetEpoch {
-        /// The slot attested in.
+        /// The attestation's slot.
         slot: Slot,
         /// The target's epoch.
         target: Epoch,
     },
-    /// An attestation for a block the chain does not have, or for one later than the attestation.
+    /// The attestation's head block is unknown, or is from a later slot than the attestation.
     #[error("block {0} is not known as a head of that slot")]
     UnknownHead(Root),
-    /// The target is not the checkpoint on the branch of the head.
+    /// The target is not the epoch's checkpoint on the attested head's branch.
     #[error("the target root is not the checkpoint of the head's branch, which is {expected}")]
     WrongTarget {
-        /// The checkpoint.
+        /// The root of the expected target checkpoint.
         expected: Root,
     },
     /// The source is not the justified checkpoint of the head's branch.
@@ -169,10 +169,10 @@ pub enum Rejection {
         /// The proposer in the block.
         found: ValidatorIndex,
     },
-    /// The RANDAO reveal is not the proposer's over the epoch.
+    /// The RANDAO reveal is not the proposer's signature over the epoch.
     #[error("the RANDAO reveal is not validator {0}'s")]
     WrongRandao(ValidatorIndex),
-    /// The block builds on one that is not known, or not before it.
+    /// The block's parent is unknown, or is not from an earlier slot.
     #[error("the parent {0} is not known as a block before that slot")]
     WrongParent(Root),
     /// The block contradicts itself or the chain.
@@ -181,7 +181,7 @@ pub enum Rejection {
     /// The block includes an invalid attestation.
     #[error("attestation {position} in the block is wrong: {why}")]
     WrongAttestation {
-        /// Its place in the block.
+        /// The attestation's index in the block.
         position: usize,
         /// The reason.
         why: &'static str,
@@ -189,12 +189,12 @@ pub enum Rejection {
     /// The block includes an invalid exit.
     #[error("exit {position} in the block is wrong: {why}")]
     WrongExit {
-        /// Its place in the block.
+        /// The exit's index in the block.
         position: usize,
         /// The reason.
         why: &'static str,
     },
-    /// The message has the form of another fork.
+    /// The message uses the format of a fork that is not active in its slot.
     #[error("slot {slot} is of {expected}, the message of {found}")]
     WrongFork {
         /// The slot.
@@ -221,18 +221,18 @@ pub enum Rejection {
     /// The payload attestation contradicts what the chain has seen of the payload.
     #[error("the vote on the payload is wrong: in time it was {}", there(*.was_there))]
     WrongPayloadVote {
-        /// Whether it came in time.
+        /// Whether the payload actually arrived in time.
         was_there: bool,
     },
-    /// The proposer preferences do not belong to a proposal that is ahead.
+    /// The proposer preferences do not match an upcoming proposal.
     #[error("the preferences' {0} is wrong")]
     WrongPreferences(&'static str),
-    /// The chain is for tests only and keeps no duties that far ahead or back.
+    /// The requested epoch is outside the range for which this test chain keeps duties.
     #[error("duties are known for epochs {first} to {last} only")]
     EpochOutOfRange {
-        /// First epoch.
+        /// The first epoch with known duties.
         first: Epoch,
-        /// Last epoch.
+        /// The last epoch with known duties.
         last: Epoch,
     },
 }

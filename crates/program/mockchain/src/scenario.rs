@@ -1,4 +1,4 @@
-//! Extra conditions on an embedded chain.
+//! Optional conditions for an embedded chain, such as builders, blobs, a reorg or a later fork.
 
 use std::str::FromStr;
 
@@ -9,13 +9,13 @@ use super::constants::{
 };
 use crate::Error;
 
-/// Extra conditions on an embedded chain. The default has none.
+/// Optional conditions for an embedded chain, such as builders, blobs or a reorg. The default enables none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scenario {
     /// Blocks include only received aggregates and contributions, as on a large network. Otherwise they include every attestation
     /// and signature.
     pub only_aggregates: bool,
-    /// There is a builder, which makes the blocks of registered validators unless they ask for a boost of 0.
+    /// Enables a builder, which builds the blocks of registered validators unless they request a boost factor of 0.
     pub builder: bool,
     /// Blobs in each block, at most 32. Commitments and proofs are made up but have the right size.
     pub blobs: usize,
@@ -26,41 +26,40 @@ pub struct Scenario {
     pub exit_lookahead_epochs: u64,
     /// A reorg that drops blocks.
     pub reorg: Option<Reorg>,
-    /// The last epoch that is justified, as if too few validators attested afterwards.
+    /// If set, no later epoch is justified, as if too few validators attested after it.
     pub last_justified: Option<Epoch>,
-    /// The first validator that sits in a single sync subcommittee, as nearly all do on a large network. Those before it may sit in
-    /// several, and without it all may.
+    /// From this index on, each validator is in at most one sync subcommittee, as nearly all are on a large network. Validators with a
+    /// lower index may be in several. With `None`, all validators may.
     pub one_subcommittee_from: Option<ValidatorIndex>,
-    /// Beacon nodes report no sync committee duties, as for most clusters on a large network at most times.
+    /// Makes the beacon nodes report no sync committee duties, which is the usual case for a cluster on a large network.
     pub hides_sync_duties: bool,
-    /// Slots of an epoch, if not those of the preset.
+    /// Overrides the preset's number of slots per epoch.
     pub slots_per_epoch: Option<u64>,
     /// A fork after genesis.
     pub fork: Option<LaterFork>,
-    /// The chain is that of [`ChainConfig::rehearsal`](crate::ChainConfig::rehearsal).
+    /// Whether the chain is a rehearsal, as configured by [`ChainConfig::rehearsal`](crate::ChainConfig::rehearsal).
     pub is_rehearsal: bool,
-    /// Validators that come by a deposit are a tiny part of the network. They attest once in an epoch, sit in no sync committee, and
-    /// propose only where [`Chain::give_block`](crate::Chain::give_block) says.
+    /// Treats the deposited validators as a tiny part of the network. They attest once per epoch, are never in a sync committee, and
+    /// propose only in slots assigned with [`Chain::give_block`](crate::Chain::give_block).
     pub is_cluster_tiny: bool,
 }
 
-/// A fork that begins in a later epoch. The chain begins at Fulu.
+/// A fork that activates after genesis. The chain starts at Fulu.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaterFork {
-    /// The fork: Gloas.
+    /// The fork to activate. Only Gloas is supported.
     pub fork: Fork,
-    /// Its first epoch.
+    /// The fork's activation epoch.
     pub epoch: Epoch,
 }
 
-/// A block that builds on an earlier one than the head. If that changes the dependent root of an epoch, its duties are
-/// shuffled again.
+/// A scheduled reorg, in which a block builds on an ancestor of the head. If that changes an epoch's dependent root, the epoch's duties are
+/// reshuffled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reorg {
-    /// The first block from this slot on causes the reorg. In the first slot of an epoch it changes the duties of the
-    /// next.
+    /// The first block at or after this slot causes the reorg. A reorg in an epoch's first slot changes the next epoch's duties.
     pub at: Slot,
-    /// The reorg drops the blocks of this many slots before it: 1 to the slots of an epoch.
+    /// The reorg orphans the blocks in this many slots before `at`. Ranges from 1 to the number of slots per epoch.
     pub depth: u64,
 }
 
@@ -87,7 +86,7 @@ impl Default for Scenario {
 impl FromStr for LaterFork {
     type Err = String;
 
-    /// Reads `gloas@2`.
+    /// Parses a fork and its epoch, such as `gloas@2`.
     fn from_str(text: &str) -> Result<LaterFork, String> {
         let (name, epoch) =
             text.split_once('@').ok_or("expected a fork and its first epoch, as in gloas@2")?;
@@ -104,12 +103,12 @@ impl FromStr for LaterFork {
 }
 
 impl Scenario {
-    /// `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`.
+    /// Returns this chain's `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`, in epochs.
     pub(crate) fn withdrawability_delay(&self) -> u64 {
         if self.is_rehearsal { REHEARSAL_WAIT_EPOCHS } else { WITHDRAWABILITY_DELAY_EPOCHS }
     }
 
-    /// Refuses impossible values.
+    /// Validates the scenario, and fails if a value is out of range.
     pub(crate) fn check(&self, slots_per_epoch: u64) -> Result<(), Error> {
         let refuse = |why: String| Err(Error::Options(why));
         if slots_per_epoch == 0 {

@@ -13,28 +13,28 @@ use sha2::{Digest, Sha256};
 pub(crate) use committees::Committees;
 pub(crate) use sync_committee::SyncCommittee;
 
-/// Epochs of committees and periods of sync committees in the cache.
+/// The cache size, both in epochs of attestation committees and in periods of sync committees.
 const CACHED: usize = 8;
 
-/// The duties of a chain. Every active validator attests once in an epoch, by a permutation of its own for each.
+/// Assigns the chain's duties to validators. Every active validator attests once per epoch, and each epoch has its own shuffling.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     seed: [u8; 32],
     spec: Spec,
     validators: u64,
-    /// From this validator on, each sits in one sync subcommittee.
+    /// From this index on, each validator is in at most one sync subcommittee.
     one_subcommittee_from: Option<ValidatorIndex>,
     /// The activation epochs of the validators that came after genesis, once they are known.
     activations: BTreeMap<ValidatorIndex, Option<Epoch>>,
-    /// The exit epochs of validators that leave.
+    /// The exit epochs of exiting and exited validators.
     exits: BTreeMap<ValidatorIndex, Epoch>,
-    /// The epochs from which on duties were shuffled again.
+    /// The first epoch affected by each reshuffle of the duties.
     reshuffles: Vec<Epoch>,
     /// From this epoch on, every second block goes to a validator that came after genesis.
     deposited_favoured_from: Option<Epoch>,
-    /// If set, only so many of the first validators are drawn for blocks and sync committees.
+    /// If set, proposers and sync committees are drawn only from the validators with an index below this number.
     drawn: Option<u64>,
-    /// The proposers that are not drawn.
+    /// Explicitly assigned proposers, which override the random draw.
     given_blocks: BTreeMap<Slot, ValidatorIndex>,
     cache: Mutex<Cache>,
 }
@@ -99,7 +99,7 @@ impl Schedule {
         self.active(epoch).at(word)
     }
 
-    /// Draws no validator that comes later for a block or a sync committee.
+    /// Excludes all validators that are added later from the draws for proposers and sync committees.
     pub(crate) fn draw_only_present_validators(&mut self) {
         self.drawn = Some(self.validators);
     }
@@ -113,7 +113,7 @@ impl Schedule {
         self.deposited_favoured_from = Some(epoch);
     }
 
-    /// The payload committee of a slot by seat, drawn from the slot's attesters. A validator may have several seats.
+    /// Returns the slot's payload committee by position, drawn from the slot's attesters. A validator may hold several positions.
     pub(crate) fn payload_committee(&self, slot: Slot) -> Vec<ValidatorIndex> {
         let committees = self.committees(self.spec.epoch_of(slot));
         let attesters = committees.indices().flat_map(|committee| committees.members(slot, committee));
@@ -147,7 +147,7 @@ impl Schedule {
         self.sync_committee(self.spec.epoch_of(Slot(slot.0.saturating_add(1))))
     }
 
-    /// Whether a validator has duties in an epoch; not for unknown ones.
+    /// Whether a validator has duties in an epoch. False for an unknown validator.
     pub(crate) fn is_active(&self, validator: ValidatorIndex, epoch: Epoch) -> bool {
         self.activation_epoch(validator).is_some_and(|first| first <= epoch)
             && self.exits.get(&validator).is_none_or(|exit| epoch < *exit)
@@ -173,7 +173,7 @@ impl Schedule {
         self.forget_from(epoch);
     }
 
-    /// The exit epoch of a validator, if it leaves.
+    /// Returns a validator's exit epoch, if it has one.
     pub(crate) fn exit_epoch(&self, validator: ValidatorIndex) -> Option<Epoch> {
         self.exits.get(&validator).copied()
     }
@@ -189,7 +189,7 @@ impl Schedule {
         self.forget_from(epoch);
     }
 
-    /// Shuffles the duties from an epoch on again.
+    /// Reshuffles the duties of epoch `from` and all later epochs.
     pub(crate) fn reshuffle(&mut self, from: Epoch) {
         self.reshuffles.push(from);
         self.forget_from(from);
@@ -202,7 +202,7 @@ impl Schedule {
         cache.sync_committees.retain(|known, _| *known <= period);
     }
 
-    /// How often an epoch's duties were shuffled again.
+    /// Returns how many times an epoch's duties have been reshuffled.
     fn reshuffles_until(&self, epoch: Epoch) -> u8 {
         self.reshuffles.iter().filter(|from| **from <= epoch).count() as u8
     }
@@ -216,7 +216,7 @@ impl Schedule {
         Active::Some(all.filter(|validator| self.is_active(*validator, epoch)).collect())
     }
 
-    /// Fisher and Yates' shuffle.
+    /// Computes an epoch's committees with a Fisher-Yates shuffle.
     fn shuffle(&self, epoch: Epoch) -> Committees {
         let mut order = self.active(epoch).into_list();
         let mut words = self.words(b"attesters", epoch.0, self.reshuffles_until(epoch));
@@ -228,7 +228,8 @@ impl Schedule {
         Committees::new(self.spec.preset, first_slot, self.spec.slots_per_epoch, order, self.validators)
     }
 
-    /// Draws with replacement, which is close to the specification's sampling for balances far below the highest.
+    /// Draws a period's sync committee with replacement. This approximates the specification's sampling when balances are far below the
+    /// maximum.
     fn draw(&self, period: u64) -> SyncCommittee {
         let drawn_in = period.saturating_sub(1).saturating_mul(self.spec.epochs_per_sync_committee_period);
         let mut words = self.words(b"sync committee", period, 0);
@@ -241,7 +242,8 @@ impl Schedule {
         SyncCommittee::new(positions)
     }
 
-    /// Who may sit in a subcommittee. If too few validators are active to keep them apart, all may.
+    /// Returns the validators that are eligible for a sync subcommittee. If too few are active to keep the subcommittees disjoint, all
+    /// active validators are eligible.
     fn candidates(&self, epoch: Epoch, subcommittee: SubcommitteeIndex) -> Active {
         if let Some(count) = self.drawn {
             return Active::All(count);
@@ -254,7 +256,7 @@ impl Schedule {
         if candidates.is_empty() { self.active(epoch) } else { Active::Some(candidates) }
     }
 
-    /// An endless sequence of pseudo-random numbers for a purpose.
+    /// Returns an endless, deterministic sequence of pseudo-random numbers. Each `purpose` gets its own sequence.
     fn words(
         &self,
         purpose: &'static [u8],
@@ -280,7 +282,7 @@ impl Schedule {
     }
 }
 
-/// The validators active in an epoch; never none.
+/// The validators that are active in an epoch. The set is never empty.
 enum Active {
     All(u64),
     Some(Vec<ValidatorIndex>),

@@ -1,4 +1,4 @@
-//! The Beacon API.
+//! The mock chain's Beacon API server and its routes.
 
 mod announcements;
 mod blocks;
@@ -35,7 +35,7 @@ use self::reply::ErrorReply;
 use super::constants::BODY_BYTES;
 use super::{BeaconNode, Endpoint, Shared};
 
-/// The chain as one of its beacon nodes serves it.
+/// The state behind one beacon node's request handlers: the shared chain, and that node's endpoint.
 #[derive(Clone)]
 pub(super) struct Served {
     shared: Arc<Shared>,
@@ -57,10 +57,10 @@ impl Deref for Served {
     }
 }
 
-/// The chain, as a parameter of handlers.
+/// The axum extractor through which handlers access the chain.
 pub(super) type Api = axum::extract::State<Served>;
 
-/// Serves until the chain ends.
+/// Serves one beacon node's API until the chain stops.
 pub(super) async fn serve(listener: TcpListener, shared: Arc<Shared>, endpoint: Endpoint) {
     let ended = shared.ended.clone();
     let router = router(Served { shared, endpoint });

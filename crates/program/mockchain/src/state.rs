@@ -69,9 +69,9 @@ pub(crate) struct ChainState {
     stakes: Vec<Stake>,
     deposits: Vec<PendingDeposit>,
     requests: Requests,
-    /// What the attestations of the latest paid epochs had right, by validator.
+    /// Each validator's attestation participation in the recent epochs whose rewards have been paid.
     participation: BTreeMap<Epoch, Vec<Participation>>,
-    /// The counted duties of a rehearsal.
+    /// A rehearsal's running tally of performed and missed duties.
     verdict: Verdict,
     indices: BTreeMap<PublicKeyBytes, ValidatorIndex>,
     schedule: Schedule,
@@ -88,15 +88,15 @@ pub(crate) struct ChainState {
     messages: MessageLog,
     /// Fee recipients, with the epoch in which a client sent them.
     prepared: BTreeMap<ValidatorIndex, (Address, Epoch)>,
-    /// The latest registrations with builders.
+    /// Each validator's latest builder registration.
     registrations: BTreeMap<ValidatorIndex, SignedValidatorRegistration>,
-    /// The proposer preferences (Gloas), by the block that their duty depends on.
+    /// The proposer preferences (Gloas), by proposal slot and dependent root.
     preferences: BTreeMap<(Slot, Root), ProposerPreferences>,
     /// Produced blocks by root, kept because the signed block comes back without some of its parts.
     built: BTreeMap<Root, Proposal>,
     /// The latest blocks in full.
     bodies: VecDeque<SignedProposal>,
-    /// The latest payloads that came apart from their blocks.
+    /// The latest payloads that arrived separately from their blocks (Gloas).
     payloads: VecDeque<SignedExecutionPayloadEnvelope>,
 }
 
@@ -195,7 +195,7 @@ impl ChainState {
         self.bodies.iter().find(|signed| signed.block_root() == *root)
     }
 
-    /// The slot of a time; slot 0 before genesis.
+    /// Returns the slot at `now_ns`, or slot 0 before genesis.
     pub(crate) fn slot_at(&self, now_ns: i64) -> Slot {
         self.spec.slot_at_ns(now_ns)
     }
@@ -250,7 +250,7 @@ impl ChainState {
         self.spec.fork_at(self.spec.epoch_of(slot))
     }
 
-    /// Checks that a message for a slot has the form of its fork.
+    /// Checks that a message's fork, `found`, is the fork that is active in `slot`.
     pub(crate) fn check_fork(&self, slot: Slot, found: Fork) -> Result<(), Rejection> {
         let expected = self.fork_of(slot);
         if found == expected { Ok(()) } else { Err(Rejection::WrongFork { slot, expected, found }) }

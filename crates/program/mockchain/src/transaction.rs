@@ -1,4 +1,5 @@
-//! Reads the transactions with which a wallet reaches the beacon chain: the deposit contract, EIP-7002 and EIP-7251.
+//! Decodes the wallet transactions that affect the beacon chain: deposits, withdrawal requests (EIP-7002) and consolidation requests
+//! (EIP-7251).
 
 use cluster::network::REHEARSAL;
 use eth::{Address, Container, DepositData, Hash32, PublicKeyBytes, SignatureBytes};
@@ -7,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use crate::constants::GWEI_PER_ETH;
 use crate::rejection::Rejection;
 
-/// The contracts, with the deposit contract of the minimal preset first.
+/// The address of the minimal preset's deposit contract. The addresses of the request contracts follow.
 const DEPOSITS: &str = "0x1234567890123456789012345678901234567890";
 const WITHDRAWALS: &str = "0x00000961ef480eb55e80d19ad83579a64c007002";
 const CONSOLIDATIONS: &str = "0x0000bbddc7ce488642fb579f8b00f3a590007251";
 
-/// An unsigned transaction, as `phalanx validators` prints it. In a rehearsal everybody owns every wallet.
+/// An unsigned transaction, as `phalanx validators` prints it. In a rehearsal, anyone may send from any address.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Transaction {
     chain_id: u64,
@@ -22,10 +23,10 @@ pub struct Transaction {
     data: String,
 }
 
-/// What a transaction asks of the beacon chain.
+/// The beacon chain operation that a transaction requests.
 pub(crate) enum Call {
     Deposit(DepositData),
-    /// Of that many Gwei; none means an exit.
+    /// A request to withdraw `gwei`. An amount of zero requests a full exit.
     Withdrawal {
         from: Address,
         validator: PublicKeyBytes,
@@ -72,7 +73,8 @@ pub(crate) fn request_fee_wei(contract: Address) -> Option<u64> {
     }
 }
 
-/// The arguments of `deposit(bytes,bytes,bytes,bytes32)`: three offsets, each of a length and its bytes, and the root.
+/// Decodes the ABI arguments of `deposit(bytes,bytes,bytes,bytes32)`: three offsets to length-prefixed byte strings, and the deposit data
+/// root.
 fn deposit(arguments: &[u8], wei: u128) -> Option<DepositData> {
     let number = |at: usize| {
         let (high, low) = arguments.get(at..)?.first_chunk::<32>()?.split_last_chunk()?;

@@ -11,7 +11,7 @@ use super::constants::BLOCKS_KEPT;
 use super::contents::PayloadPlan;
 use super::finality::{Finality, Support};
 
-/// A block that was accepted, or one of another fork.
+/// A block that the chain accepted, or a block on a simulated invalid fork.
 #[derive(Clone, Debug)]
 pub(crate) struct Block {
     pub(crate) root: Root,
@@ -19,24 +19,24 @@ pub(crate) struct Block {
     pub(crate) signature: SignatureBytes,
     /// The execution block that the payload builds on.
     pub(crate) execution_parent: ExecutionBlock,
-    /// The payload.
+    /// The hash and number of this block's payload.
     pub(crate) execution: ExecutionBlock,
-    /// The payload, if it is apart from the block: since Gloas.
+    /// The payload that this block commits to, if it is published separately (since Gloas).
     pub(crate) promised: Option<Promised>,
     pub(crate) randao_mix: Hash32,
     /// The validators that attested to the correct target, by epoch, in the attestations of this block.
     pub(crate) target_votes: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
     /// The validators whose attestations this block included, with the attestation's slot.
     pub(crate) included: Vec<(Slot, ValidatorIndex)>,
-    /// Those of them who attested in the slot before, to the correct target and head.
+    /// The included attesters that attested in the previous slot, to the correct target and head.
     pub(crate) head_votes: Vec<ValidatorIndex>,
-    /// The sync committee's seats whose signatures this block included.
+    /// The sync committee positions whose signatures this block included.
     pub(crate) sync_positions: Vec<usize>,
-    /// The payload committee's seats whose payload attestations for the parent this block included.
+    /// The payload committee positions whose payload attestations for the parent this block included.
     pub(crate) payload_positions: Vec<usize>,
-    /// In the epoch of this block.
+    /// The justified and finalized checkpoints as of this block's epoch.
     pub(crate) finality: Finality,
-    /// If the chain holds the block invalid, the slot in which its fork begins. Such a block is never the head.
+    /// If the chain considers this block invalid, the slot in which its fork starts. Such a block is never the head.
     pub(crate) other_fork: Option<Slot>,
 }
 
@@ -47,31 +47,31 @@ pub(crate) struct ExecutionBlock {
     pub(crate) number: u64,
 }
 
-/// A payload that comes after its block.
+/// A payload that a block commits to, and that is published after the block (Gloas).
 #[derive(Clone, Debug)]
 pub(crate) struct Promised {
     pub(crate) payload: PayloadPlan,
     pub(crate) commitments: Vec<KzgCommitment>,
-    /// When it came, nanoseconds since genesis.
+    /// When the payload arrived, in nanoseconds since genesis.
     pub(crate) arrived_ns: Option<i64>,
 }
 
 impl Block {
-    /// Whether its payload is there.
+    /// Whether the block's payload has arrived. Always true before Gloas.
     pub(crate) fn has_payload(&self) -> bool {
         self.promised.as_ref().is_none_or(|promised| promised.arrived_ns.is_some())
     }
 }
 
-/// All blocks since genesis or the oldest that is kept. The head is the block of the highest slot. A block that arrives after its
-/// successor is not on the head's branch, as the fork choice of a real chain would decide.
+/// All blocks since genesis, up to a retention limit. The head is the block with the highest slot. A block that arrives after its successor
+/// is not canonical, as with a real chain's fork choice.
 #[derive(Debug)]
 pub(crate) struct Tree {
     slots_per_epoch: u64,
     validators: u64,
-    /// By how many the active validators grow or shrink in an epoch.
+    /// The net change in the number of active validators, by epoch.
     changes: BTreeMap<Epoch, i64>,
-    /// No later epoch is justified.
+    /// If set, no epoch after this one is justified.
     last_justified: Option<Epoch>,
     genesis: Root,
     head: Root,
@@ -154,19 +154,19 @@ impl Tree {
         leads
     }
 
-    /// Notes that the payload of a block has come.
+    /// Records that a block's payload has arrived.
     pub(crate) fn reveal(&mut self, root: &Root, arrived_ns: i64) {
         if let Some(promised) = self.blocks.get_mut(root).and_then(|block| block.promised.as_mut()) {
             promised.arrived_ns.get_or_insert(arrived_ns);
         }
     }
 
-    /// Adds the exit epoch of a validator.
+    /// Records that there is one active validator fewer from `epoch` on.
     pub(crate) fn leave(&mut self, epoch: Epoch) {
         *self.changes.entry(epoch).or_default() -= 1;
     }
 
-    /// Adds the activation epoch of a validator.
+    /// Records that there is one more active validator from `epoch` on.
     pub(crate) fn enter(&mut self, epoch: Epoch) {
         *self.changes.entry(epoch).or_default() += 1;
     }
@@ -194,7 +194,8 @@ impl Tree {
         Some(Checkpoint { epoch, root })
     }
 
-    /// The checkpoints on the branch of `tip` in an epoch, which is not before that of `tip`.
+    /// Returns the justified and finalized checkpoints on the branch of `tip`, as of `epoch`. The epoch must not be earlier than that of
+    /// `tip`.
     pub(crate) fn finality(&self, tip: &Root, epoch: Epoch) -> Option<Finality> {
         let block = self.any_block(tip)?;
         let mut finality = block.finality;
@@ -210,12 +211,12 @@ impl Tree {
         Some(finality)
     }
 
-    /// The dependent root of a duty: that of the last block before an epoch, or genesis.
+    /// Returns a duty's dependent root on the head's branch: the root of the last block before `epoch`, or else the genesis root.
     pub(crate) fn dependent_root(&self, epoch: Option<Epoch>) -> Root {
         self.dependent_root_on(&self.head, epoch)
     }
 
-    /// The same on the branch of `tip`.
+    /// Returns a duty's dependent root on the branch of `tip`: the root of the last block before `epoch`, or else the genesis root.
     pub(crate) fn dependent_root_on(&self, tip: &Root, epoch: Option<Epoch>) -> Root {
         let last_slot = epoch.and_then(|epoch| self.first_slot(epoch).0.checked_sub(1));
         let block = last_slot.and_then(|slot| self.ancestor(tip, Slot(slot)));
@@ -249,7 +250,7 @@ impl Tree {
         self.ancestor(tip, block.header.slot).is_some_and(|there| there.root == *root)
     }
 
-    /// How many validators have an attestation in an epoch.
+    /// Returns the number of active validators in an epoch.
     pub(crate) fn active(&self, epoch: Epoch) -> u64 {
         self.validators.saturating_add_signed(self.changes.range(..=epoch).map(|(_, change)| change).sum())
     }

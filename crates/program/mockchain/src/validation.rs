@@ -48,7 +48,7 @@ pub(crate) async fn messages<S: ValidatorMessage>(
     results
 }
 
-/// Queues all deposits or none. Returns how many of them add to an earlier deposit.
+/// Queues all deposits or none. Returns how many of them top up an earlier deposit.
 pub(crate) async fn deposits(shared: &Arc<Shared>, deposits: Vec<DepositData>) -> Result<usize, Rejection> {
     // The lock is taken for each by itself, so that a long file does not hold up the duties.
     let claims = deposits.iter().map(|deposit| shared.state().deposit_claim(deposit)).collect();
@@ -75,7 +75,7 @@ pub(crate) async fn blinded_block(shared: &Arc<Shared>, signed: SignedProposal) 
     result
 }
 
-/// Produces a block after it has verified the RANDAO reveal: a full block, or a builder's blinded one.
+/// Verifies the RANDAO reveal, and produces a full block or a builder's blinded block.
 pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Result<Proposal, Rejection> {
     if request.node.behaviour.build_fault == Some(BuildFault::Silent) {
         shared.ended.cancelled().await;

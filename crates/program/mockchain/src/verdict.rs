@@ -1,4 +1,4 @@
-//! What the chain of a rehearsal has seen of the validators that came by a deposit.
+//! A rehearsal's report on how the deposited validators have performed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,45 +7,45 @@ use serde::{Deserialize, Serialize};
 
 use crate::constants::EPOCHS_KEPT;
 
-/// Missed duties that are listed. All are counted.
+/// The number of recent missed duties that are listed individually. All misses are counted.
 const MISSES_KEPT: usize = 64;
 
-/// What the chain has seen of the validators that came by a deposit.
+/// A rehearsal's report on the deposited validators: their statuses, duties, fee recipients and exits, as the chain saw them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
-    /// The present epoch.
+    /// The current epoch.
     pub epoch: u64,
     /// The finalized epoch.
     pub finalized_epoch: u64,
-    /// The duties of the slots before this one are counted.
+    /// The first slot whose duties have not been counted yet.
     pub counted_until_slot: u64,
-    /// How many validators have each status of the Beacon API, or are `deposited`: their first deposit waits in the queue.
+    /// The number of validators with each Beacon API status. The extra status `deposited` means that the first deposit is still queued.
     pub validators: BTreeMap<String, u64>,
-    /// How many of them are at each stage, by the names of `phalanx validators`.
+    /// The number of validators at each stage, using the stage names of `phalanx validators`.
     #[serde(default)]
     pub stages: BTreeMap<String, u64>,
-    /// All duties so far.
+    /// The totals of performed and missed duties so far.
     pub duties: Tally,
-    /// The latest epochs with duties.
+    /// The tallies of the latest epochs that had duties.
     pub epochs: VecDeque<EpochTally>,
     /// The latest missed duties.
     pub misses: VecDeque<Miss>,
-    /// How many slashable messages came.
+    /// The number of slashable messages received.
     pub slashable: u64,
     /// The latest refused messages with the reason, slashable ones included.
     pub refused: Vec<String>,
-    /// Who got the fees of the validators' blocks, in the order of their first blocks.
+    /// The fee recipients of the validators' blocks, in order of first appearance.
     pub fee_recipients: Vec<FeeRecipient>,
     /// The validators that have an exit epoch, by index.
     pub exits: Vec<Departure>,
 }
 
-/// Numbers of duties.
+/// Counts of performed and missed duties.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// Their messages came by the end of the next slot.
+    /// The number of duties whose message arrived by the end of the next slot.
     pub done: u64,
-    /// The others.
+    /// The number of duties whose message did not arrive by the end of the next slot.
     pub missed: u64,
 }
 
@@ -55,7 +55,7 @@ pub struct Tally {
 pub enum Duty {
     /// An attestation.
     Attestation,
-    /// A block on the branch of the head.
+    /// A block proposal, which counts as performed only if the block is canonical.
     Block,
     /// A sync committee message.
     SyncMessage,
@@ -63,36 +63,36 @@ pub enum Duty {
     Aggregate,
 }
 
-/// The duties of an epoch.
+/// The tally of performed and missed duties in one epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochTally {
     /// The epoch.
     pub epoch: u64,
-    /// Its duties by kind.
+    /// The epoch's tallies, by kind of duty.
     pub duties: BTreeMap<Duty, Tally>,
 }
 
 /// A missed duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Miss {
-    /// Its slot.
+    /// The slot of the missed duty.
     pub slot: u64,
     /// The validator's index.
     pub validator: u64,
-    /// Its kind.
+    /// The kind of duty that was missed.
     pub duty: Duty,
 }
 
-/// The blocks that paid one address.
+/// A fee recipient, with a summary of the blocks that paid it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeeRecipient {
     /// The address.
     pub address: Address,
-    /// How many blocks.
+    /// The number of blocks that paid this address.
     pub blocks: u64,
-    /// The slot of the first.
+    /// The slot of the first block that paid this address.
     pub first_slot: u64,
-    /// The slot of the latest.
+    /// The slot of the latest block that paid this address.
     pub last_slot: u64,
 }
 
@@ -101,21 +101,21 @@ pub struct FeeRecipient {
 pub struct Departure {
     /// The validator's index.
     pub validator: u64,
-    /// Its first epoch without attestations.
+    /// The first epoch in which the validator no longer attests.
     pub exit_epoch: u64,
-    /// Where its stake goes.
+    /// The address that receives the validator's stake.
     pub withdrawal_address: Option<Address>,
-    /// What has gone there so far.
+    /// The amount paid to the withdrawal address so far, in Gwei.
     pub withdrawn_gwei: u64,
 }
 
 impl Verdict {
-    /// Whether no duty was missed and nothing slashable came.
+    /// Whether no duty was missed and no slashable message was received.
     pub fn is_clean(&self) -> bool {
         self.duties.missed == 0 && self.slashable == 0
     }
 
-    /// Counts a duty of the latest epoch, or of a new one.
+    /// Counts one duty as performed or missed. `epoch` must be the latest tallied epoch or a later one.
     pub(crate) fn count(&mut self, epoch: u64, duty: Miss, is_done: bool) {
         if self.epochs.back().is_none_or(|latest| latest.epoch != epoch) {
             self.epochs.push_back(EpochTally { epoch, duties: BTreeMap::new() });

@@ -170,7 +170,7 @@ struct Node<'a> {
 }
 
 impl<'a> Node<'a> {
-    /// A node that has decided, has a permit, and has answered its client.
+    /// Creates a node that has decided, has a permit, and has responded to its validator client.
     fn new(scene: &'a Scene) -> Node<'a> {
         let keys = || scene.duties.iter().map(|duty| GroupKey(duty.pubkey));
         let fees = ValidatorConfig::paying(Default::default());

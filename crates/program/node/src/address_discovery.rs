@@ -1,4 +1,5 @@
-//! Keeps the addresses that the network has learned across restarts, and tells the operator what the connections depend on.
+//! Persists learned network addresses across restarts, and reports connectivity risks to the operator: a peer that depends on a single
+//! relay, or a changed public address.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -15,34 +16,35 @@ use tokio::time::Instant;
 use crate::Config;
 use crate::status::Status;
 
-/// How often the network is looked at.
+/// How often the network's addresses and routes are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The least time between two writes, since a peer can announce other addresses at will.
+/// The minimum interval between writes of the learned addresses, since a peer can announce new addresses at will.
 const BETWEEN_WRITES: Duration = Duration::from_secs(10);
 
-/// How long a peer has only one relay before that counts. By then a hole is punched, or a second relay found, if that is possible.
+/// How long a peer must be reachable through only one relay before this is reported. That is enough time for hole punching, or for finding
+/// a second relay, if either is possible.
 const SETTLING: Duration = Duration::from_secs(12);
 
-/// How often a node without peers asks for its home's address. The first time is one pause after it has lost them.
+/// How often a node without peers looks up its own public address. The first lookup comes one interval after it loses its peers.
 const QUERY_INTERVAL: Duration = Duration::from_secs(8);
 
 pub(crate) struct AddressDiscovery {
     pub(crate) host: Host,
     pub(crate) me: PeerIndex,
     pub(crate) peers: Vec<PeerConfig>,
-    /// The nodes of the present and the former locks.
+    /// The identity keys of the nodes in the current and previous cluster locks.
     pub(crate) known_nodes: Vec<NodePublicKey>,
     pub(crate) config: Config,
     pub(crate) status: Arc<Status>,
 }
 
-/// The peers that have only one way, which is not direct, and since when.
+/// The peers that are reachable through only one, indirect route, each with that route and the time since which this has been so.
 #[derive(Default)]
 struct SoleWays(BTreeMap<PeerIndex, (Way, Instant)>);
 
 impl SoleWays {
-    /// Returns those that have lasted.
+    /// Updates the routes from `snapshot`. Returns the peers that have had the same single indirect route for at least `SETTLING`.
     fn look(&mut self, snapshot: &AddressSnapshot, now: Instant) -> BTreeMap<usize, Way> {
         let sole = snapshot.peers.iter().filter_map(|(peer, known)| {
             let way = known.ways.first().filter(|way| known.ways.len() == 1 && **way != Way::Direct)?;
@@ -64,7 +66,7 @@ fn indirect((position, way): (usize, Way)) -> Option<(usize, diagnosis::facts::W
 }
 
 impl AddressDiscovery {
-    /// Runs until the task is aborted.
+    /// Restores the saved peer addresses, then keeps them and the connectivity status up to date until the task is aborted.
     pub(crate) async fn keep(self) {
         let carrier = self.host.carrier();
         let data = &self.config.data;
@@ -105,7 +107,8 @@ impl AddressDiscovery {
         }
     }
 
-    /// Whether the router or the beacon node names another public address than the one at which peers last saw this node.
+    /// Returns the change of address if the router or the beacon node reports a public IP other than the one at which peers last saw this
+    /// node.
     async fn moved(&self, seen_at: Option<Ipv4Addr>, snapshot: &AddressSnapshot) -> Option<Move> {
         let from = seen_at?;
         let port = self.config.p2p_tcp_addresses.first()?.port();
@@ -136,7 +139,7 @@ impl AddressDiscovery {
             addresses.sort();
             if addresses.is_empty() { None } else { Some((peer.public_key.to_string(), addresses)) }
         };
-        // A removed operator may still have to be told of its end.
+        // Keep a removed operator's addresses, because its node may still have to be notified of the removal.
         let is_removed = |node: &&NodePublicKey| self.peers.iter().all(|peer| peer.public_key != **node);
         let removed = self.known_nodes.iter().filter(is_removed).map(ToString::to_string);
         let kept = removed.filter_map(|node| Some((node.clone(), before.peers.get(&node)?.clone())));

@@ -1,4 +1,4 @@
-//! The backend of the validator API: passes requests to the engine and returns its answers.
+//! The backend of the validator API: forwards requests to the engine and returns its responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,29 +22,30 @@ use tokio::sync::{mpsc, oneshot};
 use crate::chain::ChainClient;
 use crate::chain::progress::Progress;
 
-/// Requests that may wait for the engine.
+/// The maximum number of validator API requests queued for the engine.
 pub(crate) const REQUESTS: usize = 1_024;
 
-/// How long a request for attestation data waits when no validator of the cluster attests in the slot.
+/// How long to delay the error response to an attestation data request when none of the cluster's validators attests in that slot.
 const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 
-/// How long signed requests to builders wait for the engine to learn the proposers.
+/// How long submitted builder authorizations wait for the engine to learn the proposer duties.
 const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A request to the engine, and the channel for its answer.
+/// A validator client's request to the engine, with the channel for the response.
 pub(crate) enum EngineRequest {
     Query(ClientQuery, oneshot::Sender<ClientResponse>),
     Submission(Submission, oneshot::Sender<ClientResponse>),
 }
 
 impl EngineRequest {
-    /// Whether the request shows that a validator client is at work. Monitoring and clients without keys ask for the head too.
+    /// Whether the request shows that a validator client is performing duties. Head requests do not, because monitoring tools and clients
+    /// without keys send them too.
     pub(crate) fn is_for_duty(&self) -> bool {
         !matches!(self, EngineRequest::Query(ClientQuery::SyncHead { .. }, _))
     }
 }
 
-/// The engine as the validator API sees it.
+/// Implements the validator API's backend by forwarding each request to the engine.
 #[derive(Clone)]
 pub(crate) struct EngineBackend {
     requests: mpsc::Sender<EngineRequest>,
@@ -52,7 +53,7 @@ pub(crate) struct EngineBackend {
     progress: Arc<Progress>,
     /// The node's own signers. A validator client's submissions for their validators are refused.
     signers: Option<Arc<Signers>>,
-    /// Knows the current slot, and which proposer preferences are published.
+    /// Provides the current slot and the published proposer preferences.
     chain: Option<ChainClient>,
 }
 
@@ -65,13 +66,13 @@ impl EngineBackend {
         EngineBackend { requests, client, progress, signers: None, chain: None }
     }
 
-    /// The backend for validator clients. They must not sign for validators for which these signers do.
+    /// Adapts the backend for external validator clients, which must not sign for any validator that the node's own `signers` sign for.
     pub(crate) fn for_clients(self, signers: Option<Arc<Signers>>) -> EngineBackend {
         EngineBackend { signers, ..self }
     }
 
-    /// Compares submitted proposer preferences with the published ones and with the cluster's gas limit, and passes a client's
-    /// request for the head through the engine.
+    /// Attaches the chain client. The backend then checks submitted proposer preferences against the published ones and the cluster's gas
+    /// limit, and routes a client's head requests through the engine.
     pub(crate) fn on_chain(self, chain: ChainClient) -> EngineBackend {
         EngineBackend { chain: Some(chain), ..self }
     }
@@ -85,7 +86,7 @@ impl EngineBackend {
         receiver.await.map_err(|_| validator_client::node_stopping())
     }
 
-    /// Asks the engine. `wanted` extracts the expected kind of answer.
+    /// Sends a query to the engine. `wanted` extracts the expected kind of response.
     async fn query_engine<T>(
         &self,
         query: ClientQuery,
@@ -94,7 +95,7 @@ impl EngineBackend {
         self.query_keeping_reason(query, wanted).await?.map_err(api_error)
     }
 
-    /// Like `query_engine`, but a refusal is returned as the engine's reason.
+    /// Like `query_engine`, but returns a rejection as the engine's `Reason` instead of an API error.
     async fn query_keeping_reason<T>(
         &self,
         query: ClientQuery,
@@ -151,7 +152,7 @@ impl EngineBackend {
         verdicts.into_iter().map(response).collect()
     }
 
-    /// Refuses a slashed validator, and one for which the node signs itself.
+    /// Fails if the validator is slashed, or if this node signs for it with its own signers.
     fn check_validator(&self, validator: ValidatorIndex) -> Result<(), ApiError> {
         if self.progress.is_slashed(validator) {
             let rejection = Rejection::ValidatorSlashed;
@@ -187,7 +188,7 @@ impl Backend for EngineBackend {
             _ => None,
         };
         let response = self.query_engine(query, wanted).await;
-        // Vero asks in slots without a duty too, and repeats at once until the slot is over. The pause keeps it from
+        // Vero requests attestation data even in slots without a duty, and retries immediately until the slot ends. The delay keeps it from
         // flooding the engine.
         if response.as_ref().is_err_and(|error| error.reason == Reason::NotOurDuty.code()) {
             tokio::time::sleep(NOTHING_TO_DO).await;
@@ -404,7 +405,8 @@ impl Backend for EngineBackend {
     }
 }
 
-/// An item that is refused for any other reason still shows what the validator client signs.
+/// Returns the items that were not rejected for a wrong signature. An item rejected for any other reason still shows what the validator
+/// client signs.
 fn without_wrong_signatures<'a, T>(
     items: &'a [T],
     results: &[Result<(), ApiError>],
@@ -436,7 +438,8 @@ impl validator_client::Node for EngineBackend {
     }
 }
 
-/// A refusal as a status of the Beacon API: 400 if the client is at fault, 503 if this node or the cluster is.
+/// Converts the engine's rejection to a Beacon API error: 400 if the client is at fault, 429 for too many requests, and 503 if this node or
+/// the cluster is at fault.
 fn api_error(reason: Reason) -> ApiError {
     let status = match reason {
         Reason::NotOurDuty
@@ -455,7 +458,8 @@ fn api_error(reason: Reason) -> ApiError {
     ApiError::new(status, reason.code(), reason.text())
 }
 
-/// A missing aggregate is 404, whatever the reason. Clients accept that, but take any 5xx for a failing server.
+/// Converts most rejections of a request for an aggregate, contribution or payload to a 404. Clients accept a 404, but treat any 5xx as a
+/// failing server.
 fn not_found_error(what: &str, reason: Reason) -> ApiError {
     match reason {
         Reason::TooEarly | Reason::TooManyRequests | Reason::DutiesUnknown => api_error(reason),
@@ -547,7 +551,7 @@ mod tests {
         }
     }
 
-    /// The answer to a client that asks for an aggregate, if the engine refuses with this reason.
+    /// Returns the error that a client's aggregate request gets if the engine rejects it with this reason.
     async fn requested(reason: Reason) -> ApiError {
         let (to_engine, mut requests) = mpsc::channel(1);
         let engine = tokio::spawn(async move {

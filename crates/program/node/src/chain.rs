@@ -1,4 +1,4 @@
-//! The beacon nodes as the engine uses them. Every request is answered with an input, also after an error.
+//! The engine's access to the beacon nodes. Every request from the engine produces an input in response, even if the request fails.
 
 mod block_check;
 mod block_events;
@@ -49,21 +49,21 @@ pub(crate) use self::builders::Builders;
 use crate::config::OptionalRequests;
 use crate::status::Status;
 
-/// Talks to the beacon nodes for the engine. Clones share what is known.
+/// Makes beacon node requests on behalf of the engine. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct ChainClient {
     pub(crate) config: Arc<ChainConfig>,
     pub(crate) state: Arc<ChainState>,
-    /// When the answers become useless, if this clone works for one duty.
+    /// The time after which responses are useless. Set if this clone serves a single duty.
     deadline: Option<Instant>,
-    /// Where this clone reports what it learns before a request ends.
+    /// The channel on which this clone sends the engine early results, before a request completes.
     early_inputs: Option<mpsc::Sender<Input>>,
 }
 
-/// What a [`ChainClient`] needs.
+/// The settings and handles that a [`ChainClient`] needs.
 pub(crate) struct ChainConfig {
     pub(crate) client: Client,
-    /// The clients that the operator has named, by the position of their endpoint.
+    /// The client software that the operator has declared for each beacon node, by endpoint position.
     pub(crate) named_clients: Vec<Clients>,
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: store::clock::Clock,
@@ -83,28 +83,28 @@ pub(crate) struct ChainConfig {
     pub(crate) ledger: CustodyHandle,
 }
 
-/// What the beacon nodes have reported.
+/// The mutable state that all clones of a `ChainClient` share, mostly what the beacon nodes have reported.
 #[derive(Default)]
 pub(crate) struct ChainState {
     /// Indices of the cluster's validators, as far as the beacon node knows them.
     pub(crate) indices: Mutex<BTreeMap<ValidatorIndex, GroupKey>>,
-    /// The request that refreshes the indices.
+    /// The background query that refreshes the validators' indices and statuses.
     validator_query: validators::ValidatorQuery,
     slashings: slashings::SlashingWatch,
     pub(crate) progress: Arc<progress::Progress>,
     /// What the beacon nodes should be subscribed to.
     subscriptions: watch::Sender<subscriptions::Wanted>,
-    /// The published blocks that are being looked for on the chain.
+    /// The published blocks whose inclusion on chain is being tracked.
     watched_blocks: Mutex<BTreeSet<Root>>,
     /// The cluster's blocks on the chain whose fees are to be checked.
     pub(crate) unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
-    /// The validators whose fee recipients are no longer those of the lock.
+    /// The validators whose fee recipient has changed from the one in the cluster lock.
     pub(crate) changed_fees: Mutex<BTreeMap<GroupKey, duty::ValidatorConfig>>,
-    /// What the polls and the engine have found of each endpoint.
+    /// The health of each beacon node, according to the status polls and the engine.
     endpoints: Mutex<endpoints::Findings>,
-    /// How the requests for the values of the latest duties have ended.
+    /// The outcomes of the recent requests for duty data.
     fetches: Mutex<fetch_log::FetchLog>,
-    /// Notified when complete exits are stored that no beacon node has got yet.
+    /// Notified when fully signed exits have been stored and not yet submitted to any beacon node.
     new_exits: Notify,
     /// Whether a beacon node has reported that no validator is active.
     pub(crate) is_idle: AtomicBool,
@@ -112,28 +112,28 @@ pub(crate) struct ChainState {
     pub(crate) doubts_shares: AtomicBool,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
-    /// By position, each endpoint's latest head whose payload status it has announced, and whether it has that payload.
+    /// For each endpoint position, the latest head whose payload status the beacon node announced, and whether it has that payload.
     head_payloads: Mutex<BTreeMap<usize, (Root, bool)>>,
     /// How many reorganisations the beacon nodes have announced.
     reorganisations: AtomicU32,
-    /// The epochs of which some duties are requested or lacking.
+    /// The epochs for which some duties are still being fetched or are missing.
     open_epochs: Mutex<open_epochs::OpenEpochs>,
     sync_positions: Mutex<sync_positions::SyncPositions>,
-    /// The kinds of duties whose latest answer was empty.
+    /// The kinds of duty for which the latest duties response was empty.
     kinds_without_duties: Mutex<BTreeSet<duty::DutyKind>>,
     /// The slots from the current one on in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
-    /// A submission goes to all beacon nodes, so they are one party for its repetition.
+    /// The retry state for submissions. A submission goes to all beacon nodes, so they count as one endpoint for retries.
     submissions: https::retries::Retrier,
-    /// The latest of those slots that have begun under Gloas without published proposer preferences.
+    /// The recent Gloas slots whose block this node requested although no proposer preferences had been published.
     pub(crate) without_preferences: Mutex<BTreeSet<Slot>>,
     /// What the validator client has sent for proposals.
     pub(crate) client_evidence: Mutex<crate::client_evidence::ClientEvidence>,
     /// Published attestations and sync committee messages that no block has included yet.
     awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,
-    /// By position, the endpoints to which fee recipients are being sent.
+    /// The positions of the endpoints to which fee recipients are currently being sent.
     pub(crate) sending_fee_recipients: Mutex<BTreeSet<usize>>,
-    /// By position, the endpoints that have not acknowledged the latest fee recipients.
+    /// The positions of the endpoints that have not acknowledged the latest fee recipients.
     pub(crate) lacking_fee_recipients: Mutex<BTreeSet<usize>>,
 }
 
@@ -142,17 +142,17 @@ impl ChainClient {
         ChainClient { config: Arc::new(config), state: Arc::default(), deadline: None, early_inputs: None }
     }
 
-    /// A clone for the requests of a duty that ends at this moment.
+    /// Returns a clone for the requests of a duty that expires at `deadline`.
     pub(crate) fn until(&self, deadline: Instant) -> ChainClient {
         ChainClient { deadline: Some(deadline), ..self.clone() }
     }
 
-    /// Lets this clone tell the engine of the head's payload while a block is being built.
+    /// Lets this clone report the head's payload to the engine while a block is still being built.
     pub(crate) fn reporting_to(self, inputs: mpsc::Sender<Input>) -> ChainClient {
         ChainClient { early_inputs: Some(inputs), ..self }
     }
 
-    /// The client of the beacon nodes, which pursues each request until this clone's deadline.
+    /// Returns a beacon node client that retries each request until this clone's deadline.
     fn retrying_client(&self) -> Client {
         match self.deadline {
             Some(deadline) => self.config.client.until(deadline),
@@ -164,8 +164,8 @@ impl ChainClient {
         self.config.spec.slot_at_ns(self.config.clock.now().0)
     }
 
-    /// Tells the engine what each beacon node announces and says of itself, and keeps them subscribed. Each has a task of its own, so
-    /// that none delays another. Returns when the engine has stopped.
+    /// Forwards each beacon node's events and status to the engine, and keeps the beacon nodes subscribed to their subnets. Each beacon
+    /// node has its own task, so that none delays another. Returns when the engine has stopped.
     pub(crate) async fn watch(self, inputs: mpsc::Sender<Input>) {
         self.config.client.set_watched();
         let mut endpoints = JoinSet::new();
@@ -181,7 +181,7 @@ impl ChainClient {
         }
     }
 
-    /// Listens to one endpoint and polls it; a spare only while it is needed.
+    /// Listens to one beacon node's events and polls its status. A spare beacon node is watched only while it is needed.
     async fn watch_endpoint(self, position: usize, inputs: mpsc::Sender<Input>) {
         let client = &self.config.client;
         if let Some(&clients) = self.config.named_clients.get(position) {
@@ -198,7 +198,7 @@ impl ChainClient {
     }
 }
 
-/// The engine's name for the endpoint at this position.
+/// Returns the engine's ID for the endpoint at this position.
 fn id(position: usize) -> BeaconNodeId {
     BeaconNodeId(u8::try_from(position).unwrap_or(u8::MAX))
 }

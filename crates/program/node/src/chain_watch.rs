@@ -1,7 +1,7 @@
-//! Finds the configuration that a node follows, and watches whether its beacon nodes schedule other forks.
+//! Determines the chain configuration that a node follows, and watches for changes in its beacon nodes' fork schedules.
 //!
-//! Only the main beacon nodes are believed, and only about forks that are not settled ([`KnownChain`] has the rules). A fallback
-//! or a spare is often a provider that several operators share, so it never changes anything.
+//! Only the main beacon nodes are trusted, and only about forks that are not yet settled ([`KnownChain`] has the rules). A fallback or a
+//! spare is often a provider that several operators share, so it can never change the configuration.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,36 +22,36 @@ use crate::keeper::request::Request;
 use crate::restart::{RestartReason, RestartRequest};
 use crate::status::Status;
 
-/// Answers in a row that must report another schedule before the node restarts.
+/// How many consecutive polls must report a different fork schedule before the node restarts.
 const CONFIRMATIONS: u32 = 3;
 
-/// How long a starting node waits for the finalized epoch. Any other request is overdue after the same time.
+/// How long a starting node waits for the finalized epoch. Other requests count as overdue after the same time.
 const SETTLING_AT_START: Duration = Duration::from_secs(2);
 
 /// The chain configuration that an endpoint reports.
 type ReportedSpec = Result<Spec, EndpointFailure>;
 
-/// A node's beacon nodes.
+/// A node's beacon nodes, as the source of its chain configuration and fork schedule.
 #[derive(Clone)]
 pub(crate) struct BeaconNodes {
     pub(crate) client: Client,
     /// How many of the client's endpoints are main ones. The fallbacks and spares come after them.
     pub(crate) main: usize,
     pub(crate) file: ChainFile,
-    /// Writes that file.
+    /// The link to the keeper, which writes `chain.json`.
     pub(crate) keeper: Link,
 }
 
-/// Why a node cannot begin to follow a chain.
+/// Why a node cannot start following a chain.
 pub(crate) enum NoChain {
-    /// No usable beacon node answers, for this reason.
+    /// No usable beacon node has responded yet. Holds the reason.
     NotYet(String),
-    /// Waiting does not help.
+    /// The beacon nodes are on the wrong network, so retrying does not help.
     Refused(Box<Error>),
 }
 
 impl BeaconNodes {
-    /// Asks the beacon nodes once. If that yields a chain, the client follows it from then on.
+    /// Queries the beacon nodes for their chain configuration once. If that yields a chain, the client follows it from then on.
     pub(crate) async fn find_chain(&self, known: Option<&KnownChain>) -> Result<KnownChain, NoChain> {
         // A hung beacon node does not delay the start once a main one confirms the known schedule. Anything else is decided only when
         // all have had their time, as in `watch`, or by the first main one if nothing is known.
@@ -84,7 +84,8 @@ impl BeaconNodes {
         Ok(chain)
     }
 
-    /// What `chain.json` calls the main beacon nodes. Two of them may differ only in a secret path.
+    /// Returns the names under which `chain.json` records the main beacon nodes. Duplicates get their position appended, because two URLs
+    /// may differ only in a secret path.
     fn main_names(&self) -> Vec<String> {
         let names = &self.client.endpoints()[..self.main];
         let distinct = |(position, name): (usize, &String)| {
@@ -139,8 +140,8 @@ impl BeaconNodes {
         responses.into_iter().max().flatten()
     }
 
-    /// Asks the beacon nodes once a slot, and requests a restart when the main ones have another fork schedule. `wait_for_turn`
-    /// gets that schedule, and ends at the moment for the restart.
+    /// Polls the beacon nodes once per slot, and requests a restart when the main ones report a different fork schedule. `wait_for_turn`
+    /// receives that schedule, and completes when it is time to restart.
     pub(crate) async fn watch<F: Future<Output = ()>>(
         self,
         mut chain: KnownChain,
@@ -214,8 +215,8 @@ impl BeaconNodes {
         }
     }
 
-    /// Says which endpoints schedule other forks than the node follows, and warns once of each change. `dissent` keeps the last word of
-    /// each, since one that is away has not changed its mind.
+    /// Returns which endpoints have a different fork schedule than this node follows, and warns once per change. `dissent` keeps each
+    /// endpoint's last reported difference, because being unreachable does not mean that it now agrees.
     fn find_dissent(
         &self,
         chain: &KnownChain,
@@ -228,7 +229,7 @@ impl BeaconNodes {
         for (position, reported) in reported.iter().enumerate() {
             let Ok(spec) = reported else { continue };
             match chain.spec.require_same(spec, FAR_FUTURE_EPOCH) {
-                // A beacon node of another chain is a trouble of its own.
+                // A beacon node on another chain is a separate problem.
                 Err(difference) if chain.admit(spec).is_ok() => _ = dissent.insert(position, difference),
                 Err(_) => _ = dissent.remove(&position),
                 Ok(()) => {
@@ -257,7 +258,8 @@ impl BeaconNodes {
     }
 }
 
-/// The chain to follow, if the answers of the main beacon nodes with these names, and then of the others, yield one.
+/// Chooses the chain to follow, if the responses determine one. `reported` starts with the responses of the main beacon nodes in `names`,
+/// followed by those of the others.
 fn choose(known: Option<&KnownChain>, names: &[String], reported: &[Option<&Spec>]) -> Option<KnownChain> {
     let main = &reported[..names.len()];
     let first = || Some(KnownChain::new((*main.iter().flatten().next()?).clone(), Epoch(0)));

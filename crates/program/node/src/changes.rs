@@ -1,18 +1,18 @@
-//! Carries out the changes that operators suggest and approve, while the node runs (docs/protocol/changes.md).
+//! Executes the changes that operators suggest and approve, while the node runs (docs/protocol/changes.md).
 //!
 //! | module | does |
 //! |---|---|
-//! | this one | reads the board of suggestions, and starts the actions that are due |
-//! | `exchange` | asks the peers for their statements, and answers them |
+//! | this one | reads the suggestion pool, and starts the actions that are due |
+//! | `exchange` | requests the peers' signed messages, and responds to their requests |
 //! | `signatures` | combines the approvers' partial signatures into registrations and exits |
-//! | `builders` | puts the cluster's list of builders into effect |
+//! | `builders` | puts the cluster's builder list into effect |
 //! | `ceremony` | runs the key ceremony over the node's own connections |
-//! | `invitations` | serves the invitation of a newcomer |
-//! | `lifecycle` | drives `reconfiguration::lifecycle`: expiry, the switch, leaving, restores, parcels, former shares and the brake |
-//! | `locks` | the present lock and the next one |
+//! | `invitations` | serves a joining operator's invitation |
+//! | `lifecycle` | drives `reconfiguration::lifecycle`: expiry, the switch, leaving, restores, share bundles, old key shares, the brake |
+//! | `locks` | the current lock and the next one |
 //! | `switch` | switches to the next lock between two runs of the node |
-//! | `ends` | stores the proofs that a lock was replaced |
-//! | `recovery` | exchanges those proofs and encrypted backups of key shares (*parcels*), even with nodes that run another lock |
+//! | `replacement_proofs` | stores the proofs that a lock was replaced |
+//! | `recovery` | exchanges those proofs and encrypted key share backups (*share bundles*), even with nodes that run another lock |
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
@@ -60,7 +60,7 @@ use crate::directory_watch::DirectoryWatch;
 /// How often the node checks for due actions, and for files written by the operator's commands.
 const TICK: Duration = Duration::from_millis(500);
 
-/// The pause before the node retries after a local failure, such as a disk error.
+/// The delay before the node retries after a local failure, such as a disk error.
 const RETRY: Duration = Duration::from_secs(10);
 
 const LIFECYCLE_TASK: &str = "the node lifecycle task";
@@ -115,15 +115,15 @@ pub(crate) fn tasks(
 async fn follow_suggestions(recovery: Arc<RecoveryProtocol>, mut files: DirectoryWatch) {
     let mut report = Report::new(Arc::clone(&recovery.context));
     loop {
-        // After an error, the board is read from the disk again. This drops any unsaved statement, so such a statement never reaches a
-        // peer.
+        // After an error, the suggestion pool is reloaded from disk. This drops any unsaved signed message, so such a message never reaches
+        // a peer.
         let Err(error) = run(&recovery, &mut report, &mut files).await;
         report.log_failure(&error.to_string());
         tokio::time::sleep(RETRY).await;
     }
 }
 
-/// Loads the board, then exchanges statements with the peers and carries out the due actions until an error occurs.
+/// Loads the suggestion pool, then exchanges signed messages with the peers and executes the due actions until an error occurs.
 async fn run(
     recovery: &RecoveryProtocol,
     report: &mut Report,
@@ -166,21 +166,21 @@ async fn run(
     }
 }
 
-/// The board of suggested changes. Also holds the ceremony and the jobs that carry out those changes.
+/// The pool of suggested changes, with the ceremony and the jobs that execute those changes.
 struct Changes<'a> {
     stored: StoredPool,
     ceremony: Ceremony,
     combining: Combining,
     /// The suggestions that `record_exits` has already written to the record of exits.
     recorded: BTreeSet<Id>,
-    /// The suggestions for which that write has failed. It is repeated, but logged only once.
+    /// The suggestions that could not be written to the record of exits. The write is retried, but its failure is logged only once.
     failed_records: BTreeSet<Id>,
     recovery: &'a RecoveryProtocol,
 }
 
 impl Changes<'_> {
-    /// Starts the actions that are due, while holding the board's file lock. The lock ensures that an operator can decline a change only
-    /// before the change's action starts. Returns false if a command holds that lock.
+    /// Starts the actions that are due, while holding the suggestion pool's file lock. The lock ensures that an operator can decline a
+    /// change only before the change's action starts. Returns false if a command holds that lock.
     fn start_due_actions(&mut self) -> Result<bool, store::Error> {
         let now = unix_now();
         // Taking the file lock would create the directory of suggestions. So skip the lock if there have been no suggestions.
@@ -203,7 +203,7 @@ impl Changes<'_> {
         Ok(true)
     }
 
-    /// Whether a change is under way. Its state can then move on with time alone.
+    /// Whether a change is in progress. Its state can then advance merely because time passes.
     fn is_active(&self) -> bool {
         let now = unix_now();
         self.ceremony.suggestion().is_some()
@@ -247,8 +247,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Records which operators hold signed exits. Signed exits stay valid forever, but the board of suggestions is deleted whenever the
-    /// node switches to a new cluster lock. So this information is kept in a separate file.
+    /// Records which operators hold signed exits. Signed exits stay valid forever, but the suggestion pool is deleted whenever the node
+    /// switches to a new cluster lock. So this information is kept in a separate file.
     fn record_exits(&mut self) {
         let pool = &self.stored.pool;
         for entry in pool.entries() {
@@ -271,7 +271,7 @@ impl Changes<'_> {
         }
     }
 
-    /// Starts or carries out one action that the board has returned.
+    /// Starts or executes one action that the suggestion pool has returned.
     fn start(&mut self, action: Action, now: u64) -> Result<(), store::Error> {
         match action {
             Action::Release(id) => self.release_signatures(id, now)?,
@@ -326,7 +326,7 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Keeps this node's ceremony running, if it has one. Records the result in the list of suggested changes (the *board*).
+    /// Keeps this node's ceremony running, if it has one, and records the result in the suggestion pool.
     fn follow_ceremony(&mut self, now: u64) -> Result<(), store::Error> {
         // `id` names the suggested change that the ceremony carries out.
         let Some(id) = self.ceremony.suggestion() else { return Ok(()) };
@@ -339,7 +339,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Reports on the board that this node has the new lock. Does nothing if the lock is not there yet, or if the report already exists.
+    /// Reports in the suggestion pool that this node has the new lock. Does nothing if the lock is not there yet, or if the report already
+    /// exists.
     fn report_new_lock(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let pool = &self.stored.pool;
         let Some(entry) = pool.entry(id) else { return Ok(()) };
@@ -371,10 +372,10 @@ impl Changes<'_> {
         self.stored.finish(id)
     }
 
-    /// Tells the peers that the ceremony has failed, and deletes the ceremony's files.
+    /// Notifies the peers that the ceremony has failed, and deletes the ceremony's files.
     fn clean_up_failed_ceremony(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
-        // Report the failure only if the operators still agree on the suggested change `id`. If the change was called off, the board
-        // already shows why.
+        // Report the failure only if the operators still agree on the suggested change `id`. If the change was called off, the suggestion
+        // pool already shows why.
         let is_agreed = self.stored.pool.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
         if is_agreed {
             let message = self.stored.pool.fail(id, now).ok();

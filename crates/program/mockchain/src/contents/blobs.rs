@@ -1,5 +1,5 @@
-//! Blobs of the right size. Their commitments and proofs are hashes, so there is no trusted setup, and a changed blob
-//! is still detected.
+//! Fake blobs of the real size. Their commitments and proofs are plain hashes, so no trusted setup is needed, but a modified blob is still
+//! detected.
 
 use eth::containers::mainnet::fulu::{BlobKzgCommitments, Blobs, CellProofs};
 use eth::{KzgCommitment, KzgProof, Slot};
@@ -7,10 +7,10 @@ use sha2::{Digest, Sha256};
 
 /// `FIELD_ELEMENTS_PER_BLOB` elements of 32 bytes.
 const BLOB_BYTES: usize = 4096 * 32;
-/// `CELLS_PER_EXT_BLOB`: a proof is due for each.
+/// `CELLS_PER_EXT_BLOB`: the number of cells per blob, each of which needs a proof.
 const CELLS: usize = 128;
 
-/// A block's blobs with all that belongs to them. Their types are the same in every preset.
+/// A block's blobs with their commitments and proofs. The types are the same in every preset.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bundle {
     pub(super) commitments: BlobKzgCommitments,
@@ -42,7 +42,7 @@ pub(crate) fn belong_together(
         && commitments.iter().flat_map(proofs).eq(bundle_proofs.iter().copied())
 }
 
-/// Field elements below the modulus: the highest byte of each is zero.
+/// Generates a blob. The highest byte of each field element is zero, which keeps the element below the modulus.
 fn blob(slot: Slot, number: usize) -> Vec<u8> {
     let mut blob = noise(slot.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ (number as u64 + 1), BLOB_BYTES);
     for element in blob.chunks_mut(32) {
@@ -51,7 +51,7 @@ fn blob(slot: Slot, number: usize) -> Vec<u8> {
     blob
 }
 
-/// Bytes that are hard to compress. The length is a multiple of eight, and the seed is not zero.
+/// Generates pseudo-random bytes that are hard to compress. `length` must be a multiple of eight, and `seed` must not be zero.
 pub(super) fn noise(seed: u64, length: usize) -> Vec<u8> {
     let (mut state, mut bytes) = (seed, Vec::with_capacity(length));
     while bytes.len() < length {

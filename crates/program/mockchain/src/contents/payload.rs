@@ -1,5 +1,5 @@
-//! Payloads of Gloas, which are apart from their blocks. There is one valid payload on each parent, apart from its fee
-//! recipient and who built it, so that all can be compared with what they should be.
+//! Builds execution payloads for Gloas, where they are published separately from their blocks. Apart from the fee recipient and who built
+//! it, each parent has only one valid payload, so validation can compare every payload with the expected one.
 
 use eth::collection::{ProgressiveBytes, ProgressiveList};
 use eth::containers::gloas::{
@@ -17,12 +17,12 @@ use crate::constants::{BASE_FEE_PER_GAS_WEI, GAS_LIMIT};
 /// The transaction in a builder's payload. It is never executed.
 const TRANSACTION: &[u8] = b"a transaction that only its builder knows";
 
-/// What fills a payload of any fork.
+/// The parameters for a payload's filler content (transactions and extra data), in any fork.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Filling {
-    /// The number of the beacon node that built it. Real beacon nodes never build the same payload.
+    /// The number of the beacon node that built the payload. It makes payloads differ, as they always do between real beacon nodes.
     pub(crate) node: u8,
-    /// The size of its transactions.
+    /// The total size of the payload's filler transactions, in KiB.
     pub(crate) kib: usize,
 }
 
@@ -31,7 +31,7 @@ impl Filling {
         if self.node == 0 { Vec::new() } else { vec![self.node] }
     }
 
-    /// Transactions of 1 KiB each, and the builder's own.
+    /// Generates the payload's filler transactions of 1 KiB each. A builder's payload also gets the builder's private transaction.
     pub(super) fn transactions(
         self,
         payload: &Payload,
@@ -47,16 +47,16 @@ impl Filling {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadPlan {
     pub(crate) slot: Slot,
-    /// The parent of its block.
+    /// The parent root of the payload's beacon block.
     pub(crate) parent_root: Root,
     pub(crate) payload: Payload,
     pub(crate) filling: Filling,
-    /// `None` if the proposer's beacon node builds it.
+    /// The payload's builder, or `None` if the proposer's beacon node builds the payload.
     pub(crate) builder: Option<Builder>,
 }
 
 impl PayloadPlan {
-    /// The bid in the block. A builder signs its own bids.
+    /// Returns the bid that commits the block to this payload. A builder signs its own bids.
     pub(crate) fn bid(&self, commitments: Vec<KzgCommitment>, domain: Domain) -> SignedExecutionPayloadBid {
         let payload = self.payload();
         let message = ExecutionPayloadBid {
@@ -82,7 +82,7 @@ impl PayloadPlan {
         SignedExecutionPayloadBid { message, signature }
     }
 
-    /// The payload for a block, as it is signed and published.
+    /// Returns the payload envelope for a block, the form in which the payload is signed and published.
     pub(crate) fn envelope(&self, block_root: Root) -> ExecutionPayloadEnvelope {
         ExecutionPayloadEnvelope {
             payload: self.payload(),
@@ -93,7 +93,7 @@ impl PayloadPlan {
         }
     }
 
-    /// The payload's last transaction, if its builder pays the proposer with that.
+    /// Returns the transfer with which the builder pays the proposer, if there is one. It is the payload's last transaction.
     pub(crate) fn transfer(&self) -> Option<Transfer> {
         let gwei = self.builder?.transferred_gwei(self.slot)?;
         Some(Transfer { nonce: self.slot.0, to: self.payload.fee_recipient, gwei })

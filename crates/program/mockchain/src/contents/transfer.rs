@@ -7,7 +7,7 @@ use sha3::{Digest, Keccak256};
 
 use crate::constants::BASE_FEE_PER_GAS_WEI;
 
-/// The type of a transaction of EIP-1559.
+/// The EIP-1559 transaction type.
 const DYNAMIC_FEE_TYPE: u8 = 2;
 /// The gas that a plain transfer takes.
 const GAS: u64 = 21_000;
@@ -26,12 +26,12 @@ impl Transfer {
         u128::from(self.gwei) * WEI_PER_GWEI
     }
 
-    /// The hash by which an execution client knows the transaction.
+    /// Returns the transaction hash, as an execution client computes it.
     pub(crate) fn hash(self) -> Hash32 {
         Hash32(Keccak256::digest(self.to_bytes()).into())
     }
 
-    /// The transaction as a payload has it. Its signature is zero, because nothing on this chain looks at the sender.
+    /// Encodes the transaction for a payload. The signature is zero, because nothing on this chain checks the sender.
     pub(super) fn to_bytes(self) -> Vec<u8> {
         let priority_fee = 0;
         let input: [u8; 0] = [];

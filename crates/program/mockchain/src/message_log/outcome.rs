@@ -1,4 +1,4 @@
-//! The duties of a slot: the expected messages, and those that arrived.
+//! Per-slot reports that compare the messages expected for each duty with those that arrived.
 
 use eth::{CommitteeIndex, Root, Slot, SubcommitteeIndex, ValidatorIndex};
 
@@ -6,7 +6,7 @@ use super::received::{
     Aggregated, Attested, Contributed, PayloadVoted, Preferred, Proposed, Revealed, SyncSigned,
 };
 
-/// The duties of a slot. Each list has an entry for each expected duty, done or not.
+/// The outcome of a slot's duties. Each list has one entry per expected duty, whether or not it was performed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotOutcome {
     /// The attester duties.
@@ -15,11 +15,11 @@ pub struct SlotOutcome {
     pub proposal: Option<Proposed>,
     /// When the first beacon node had built a block, nanoseconds after the slot's start.
     pub built_ns: Option<i64>,
-    /// The number of the beacon node that built the block; of a builder's block, the lowest that served it.
+    /// The number of the beacon node that built the block. For a builder's block, this is the lowest-numbered node that served it.
     pub built_by: Option<u8>,
-    /// The attestations that depart from the branch of the head, also the refused ones.
+    /// Counts of the attestations that disagree with the canonical chain, including rejected ones.
     pub wrong_votes: WrongVotes,
-    /// The head that a correct attestation names: the last block up to the slot on the branch of the head.
+    /// The head root that a correct attestation contains: the last canonical block at or before this slot.
     pub right_head: Option<Root>,
     /// The aggregator duties.
     pub aggregates: Vec<AggregateOutcome>,
@@ -27,36 +27,36 @@ pub struct SlotOutcome {
     pub sync_members: Vec<SyncMemberOutcome>,
     /// The sync committee aggregator duties.
     pub contributions: Vec<ContributionOutcome>,
-    /// How many sync committee signatures the next slot's block includes. None without such a block on the branch of
-    /// the head, which is not the members' fault.
+    /// How many sync committee signatures the next slot's block includes. `None` if that slot has no canonical block, which is not the
+    /// members' fault.
     pub sync_positions_included: Option<usize>,
     /// The payload of the block, if the block has a bid for one (Gloas).
     pub payload: Option<PayloadOutcome>,
-    /// The members of the payload committee, if a block came in time for them (Gloas).
+    /// The payload committee members' duties (Gloas). Empty unless a block arrived in time for them to attest.
     pub payload_voters: Vec<PayloadVoterOutcome>,
-    /// What the proposer asked for (Gloas).
+    /// The proposer preferences received for this slot (Gloas).
     pub preferences: Option<Preferred>,
 }
 
-/// Numbers of attestations by what is wrong in them. One may count several times.
+/// Counts of incorrect attestations, by which field is wrong. One attestation may count in several fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WrongVotes {
-    /// Those with a wrong head.
+    /// The number of attestations with a wrong head.
     pub head: u64,
-    /// Those with a wrong target.
+    /// The number of attestations with a wrong target.
     pub target: u64,
-    /// Those with a wrong source.
+    /// The number of attestations with a wrong source.
     pub source: u64,
 }
 
-/// A payload that comes apart from its block.
+/// The outcome for a payload that is published separately from its block (Gloas).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadOutcome {
-    /// Whether the proposer has to sign and publish it. Else a builder does.
+    /// True if the proposer has to sign and publish the payload, and false if a builder does.
     pub is_own: bool,
     /// The payload, if it arrived.
     pub revealed: Option<Revealed>,
-    /// Whether the next block on the branch of the head builds on it; none without such a block.
+    /// Whether the next canonical block builds on this payload. `None` if there is no such block.
     pub is_built_on: Option<bool>,
 }
 
@@ -67,7 +67,7 @@ pub struct PayloadVoterOutcome {
     pub validator: ValidatorIndex,
     /// The attestation, if it arrived.
     pub voted: Option<PayloadVoted>,
-    /// Whether the next slot's block included it; none without such a block on the branch of the head.
+    /// Whether the next slot's block included the payload attestation. `None` if that slot has no canonical block.
     pub is_included: Option<bool>,
 }
 
@@ -78,13 +78,13 @@ pub struct AttesterOutcome {
     pub validator: ValidatorIndex,
     /// The attestation, if it arrived.
     pub attested: Option<Attested>,
-    /// The slot of the block that included it, on the branch of the head.
+    /// The slot of the canonical block that included the attestation.
     pub included: Option<Slot>,
 }
 
-/// An aggregator duty. In committees of fewer than 32 members all aggregate, so there is an entry for each member. In
-/// larger ones only selection proofs show the aggregators: there is an entry for each received aggregate, and one
-/// without an aggregator if there is none.
+/// The outcome of an aggregator duty. In a committee of fewer than 32, every member aggregates and gets an entry. In a larger committee,
+/// only selection proofs reveal the aggregators. So there is one entry per received aggregate, or a single entry without an aggregator if
+/// none arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AggregateOutcome {
     /// The committee.
@@ -100,16 +100,16 @@ pub struct AggregateOutcome {
 pub struct SyncMemberOutcome {
     /// The validator.
     pub validator: ValidatorIndex,
-    /// How many seats it has.
+    /// The number of sync committee positions that the validator holds.
     pub positions: usize,
     /// The message, if it arrived.
     pub signed: Option<SyncSigned>,
-    /// How many of its seats the next slot's block included.
+    /// For how many of the validator's positions the next slot's block included a signature.
     pub positions_included: usize,
 }
 
-/// The duty of a sync committee aggregator. In subcommittees of fewer than 32 members all aggregate; larger ones are as
-/// in [`AggregateOutcome`].
+/// The outcome of a sync committee aggregator's duty. In a subcommittee of fewer than 32, every member aggregates. Larger subcommittees are
+/// reported as in [`AggregateOutcome`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContributionOutcome {
     /// The subcommittee.

@@ -1,43 +1,44 @@
-//! Accepted messages as they first arrived. Times are nanoseconds after the slot's start unless stated otherwise.
+//! The message log's entries, each recording the first arrival of an accepted message. Times are in nanoseconds after the slot's start
+//! unless stated otherwise.
 
 use eth::{Address, Epoch, Root, Slot, ValidatorIndex};
 
 /// A validator's attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attested {
-    /// When it arrived.
+    /// When the attestation arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The head voted for.
+    /// The attested head block root.
     pub head: Root,
 }
 
 /// A slot's block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proposed {
-    /// When it arrived.
+    /// When the block arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// When the chain had verified it, and could announce it as its head.
+    /// When the chain had verified the block and could announce it as the head, in nanoseconds after the slot's start.
     pub imported_ns: i64,
-    /// The block.
+    /// The block root.
     pub root: Root,
     /// The proposer.
     pub proposer: ValidatorIndex,
     /// The fee recipient; the zero address if the proposer's client sent none.
     pub fee_recipient: Address,
-    /// Whether it was submitted as a blinded block.
+    /// Whether the block was submitted blinded or, since Gloas, contains a builder's bid.
     pub blinded: bool,
-    /// The number of its blobs.
+    /// The number of blobs in the block.
     pub blobs: usize,
 }
 
 /// An aggregate of a committee's attestations from one aggregator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Aggregated {
-    /// When it arrived.
+    /// When the aggregate arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The head voted for.
+    /// The attested head block root.
     pub head: Root,
-    /// The number of attestations in it.
+    /// The number of attestations in the aggregate.
     pub voters: usize,
     /// The number of committee members.
     pub committee_length: usize,
@@ -46,74 +47,74 @@ pub struct Aggregated {
 /// A sync committee member's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncSigned {
-    /// When it arrived.
+    /// When the message arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The head signed.
+    /// The head block root that the member signed.
     pub head: Root,
 }
 
 /// A subcommittee's contribution from one aggregator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contributed {
-    /// When it arrived.
+    /// When the contribution arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The head signed.
+    /// The head block root that the members signed.
     pub head: Root,
-    /// How many of the subcommittee's seats are in it.
+    /// The number of subcommittee positions that the contribution covers.
     pub positions: usize,
 }
 
-/// The first registration with builders in an epoch.
+/// A validator's first builder registration in an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Registered {
-    /// When it arrived, nanoseconds after the epoch's start.
+    /// When the registration arrived, in nanoseconds after the epoch's start.
     pub arrived_ns: i64,
     /// The fee recipient.
     pub fee_recipient: Address,
-    /// The gas limit wanted.
+    /// The requested gas limit.
     pub gas_limit: u64,
 }
 
 /// A voluntary exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exited {
-    /// The slot in which it arrived.
+    /// The slot in which the exit arrived.
     pub arrived: Slot,
-    /// The slot of the first block that included it.
+    /// The slot of the first block that included the exit.
     pub included: Option<Slot>,
-    /// The first epoch without the validator, once it is included.
+    /// The first epoch in which the validator is no longer active. Set once a block includes the exit.
     pub exit_epoch: Option<Epoch>,
 }
 
-/// A payload that came apart from its block.
+/// A payload that arrived separately from its block (Gloas).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revealed {
-    /// When it arrived.
+    /// When the payload arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// Its block.
+    /// The root of the payload's beacon block.
     pub block: Root,
-    /// Whether a builder built it.
+    /// Whether the payload came from a builder.
     pub by_builder: bool,
 }
 
 /// A member's payload attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadVoted {
-    /// When it arrived.
+    /// When the payload attestation arrived, in nanoseconds after the slot's start.
     pub arrived_ns: i64,
-    /// The block whose payload it is about.
+    /// The root of the block whose payload is attested.
     pub block: Root,
-    /// Whether the payload attestation says that the payload was there in time.
+    /// Whether the payload attestation says that the payload arrived in time.
     pub is_there: bool,
 }
 
 /// A proposer's preferences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Preferred {
-    /// When they arrived, nanoseconds since genesis.
+    /// When the preferences arrived, in nanoseconds since genesis.
     pub arrived_ns: i64,
     /// The proposer.
     pub validator: ValidatorIndex,
-    /// The fee recipient wanted.
+    /// The requested fee recipient.
     pub fee_recipient: Address,
 }

@@ -1,4 +1,4 @@
-//! Received aggregates that no block includes yet.
+//! The pool of received aggregates that are waiting to be included in a block.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,7 +18,7 @@ pub(crate) struct AggregatePool {
 
 type ByCommittee = BTreeMap<CommitteeIndex, Vec<Part>>;
 
-/// A committee's attestations.
+/// One committee's aggregate: its participation bits and signature.
 #[derive(Debug)]
 struct Part {
     bits: Vec<bool>,
@@ -46,8 +46,8 @@ impl AggregatePool {
         self.votes = self.votes.split_off(&slot);
     }
 
-    /// The attestations of `slots`, the latest first, each joined from its committees' aggregates (EIP-7549). Of each committee it
-    /// takes the aggregate with the most attesters for which `wanted` is true.
+    /// Returns the attestations of `slots`, latest first, each merged from its committees' aggregates (EIP-7549). For each committee, it
+    /// picks the aggregate with the most attesters for which `wanted` is true.
     pub(crate) fn joined(
         &self,
         slots: Range<Slot>,

@@ -1,4 +1,4 @@
-//! Payload attestations that no block includes yet (Gloas).
+//! The pool of payload attestations that are waiting to be included in a block (Gloas).
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ impl PayloadPool {
         self.votes = self.votes.split_off(&slot);
     }
 
-    /// The payload attestations for a block. A member with several seats counts several times.
+    /// Aggregates the payload attestations for `block`. A member with several committee positions counts once per position.
     pub(crate) fn aggregates(
         &self,
         slot: Slot,

@@ -1,4 +1,4 @@
-//! Sync committee signatures that no block includes yet.
+//! The pool of sync committee signatures that are waiting to be included in a block.
 
 use std::collections::BTreeMap;
 
@@ -8,18 +8,18 @@ use eth::{Root, SignatureBytes, Slot, SubcommitteeIndex, ValidatorIndex};
 use super::super::contents::SyncSignature;
 use super::super::schedule::SyncCommittee;
 
-/// Accepted messages and contributions, by slot and block signed for.
+/// Accepted sync committee messages and contributions, by slot and signed block root.
 #[derive(Debug, Default)]
 pub(crate) struct SyncPool {
     messages: BTreeMap<(Slot, Root), BTreeMap<ValidatorIndex, Signature>>,
-    /// The fullest contribution of each subcommittee.
+    /// For each subcommittee, the contribution with the most signers.
     contributions: BTreeMap<(Slot, Root), BTreeMap<SubcommitteeIndex, Part>>,
 }
 
 /// The signatures of some members of a subcommittee.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
-    /// Places within the subcommittee, rising.
+    /// The signers' positions within the subcommittee, in ascending order.
     pub(crate) positions: Vec<usize>,
     pub(crate) signature: Signature,
 }
@@ -55,13 +55,13 @@ impl SyncPool {
         self.messages.contains_key(&(slot, root))
     }
 
-    /// The aggregated messages of a subcommittee. A member with several seats counts several times.
+    /// Aggregates a subcommittee's messages. A member with several positions counts once per position.
     pub(crate) fn gather(&self, slot: Slot, root: Root, members: &[ValidatorIndex]) -> Option<Part> {
         self.add_up(slot, root, members, None)
     }
 
-    /// The sync aggregate for a block of the next slot: the contributions and, unless `contributed_only`, the messages
-    /// that are in none of them.
+    /// Builds the sync aggregate for the next slot's block from the contributions. Unless `contributed_only` is set, it also adds the
+    /// messages that no contribution covers.
     pub(crate) fn aggregate(
         &self,
         slot: Slot,
@@ -88,7 +88,7 @@ impl SyncPool {
         }
     }
 
-    /// The messages of seats that are not in `start`, added to it.
+    /// Extends the aggregate `start` with the messages for the positions that it does not cover yet.
     fn add_up(
         &self,
         slot: Slot,

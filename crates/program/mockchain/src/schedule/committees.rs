@@ -7,14 +7,15 @@ use eth::{CommitteeIndex, Preset, Slot, ValidatorIndex};
 pub(crate) struct Committees {
     first_slot: u64,
     per_slot: u64,
-    /// The validators in order; each committee is a range of them.
+    /// The validators in shuffled order. Each committee is a range of this list.
     pub(super) order: Vec<ValidatorIndex>,
-    /// Committee number in the epoch and position in it, by validator; none after an exit.
+    /// For each validator, its committee's number within the epoch and its position in that committee. `None` if it is not active, as after
+    /// an exit.
     places: Vec<Option<(u64, u64)>>,
     committees: u64,
 }
 
-/// A validator's place in a committee.
+/// A validator's attestation assignment: its slot, its committee, and its position in the committee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) slot: Slot,
@@ -49,7 +50,7 @@ impl Committees {
         self.per_slot
     }
 
-    /// The committees of a slot.
+    /// Returns the committee indices, which are the same in every slot.
     pub(crate) fn indices(&self) -> impl Iterator<Item = CommitteeIndex> + use<> {
         (0..self.per_slot).map(CommitteeIndex)
     }
@@ -74,7 +75,8 @@ impl Committees {
         })
     }
 
-    /// `compute_committee` of the consensus specification: ranges whose lengths differ by one at most.
+    /// Returns a committee's range of the shuffled validators, like `compute_committee` in the consensus specification. Committee sizes
+    /// differ by at most one.
     fn stretch(&self, committee: u64) -> &[ValidatorIndex] {
         let bound = |committee: u64| (self.order.len() as u64 * committee / self.committees) as usize;
         &self.order[bound(committee)..bound(committee + 1)]

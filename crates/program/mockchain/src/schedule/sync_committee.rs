@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use eth::{SYNC_SUBCOMMITTEES, SubcommitteeIndex, SyncCommitteePosition, ValidatorIndex};
 
-/// The members by position. A validator may have several positions, also in the same subcommittee.
+/// A sync committee's members, by position. A validator may hold several positions, even in the same subcommittee.
 #[derive(Debug)]
 pub(crate) struct SyncCommittee {
     positions: Vec<ValidatorIndex>,
@@ -42,7 +42,7 @@ impl SyncCommittee {
         (0..SYNC_SUBCOMMITTEES).map(SubcommitteeIndex)
     }
 
-    /// Seats in a subcommittee.
+    /// Returns the number of positions in a subcommittee.
     pub(crate) fn subcommittee_size(&self) -> usize {
         self.positions.len() / SYNC_SUBCOMMITTEES as usize
     }

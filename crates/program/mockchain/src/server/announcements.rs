@@ -1,4 +1,4 @@
-//! Requests with fee recipients, registrations with builders, exits and subscriptions.
+//! Handlers for fee recipients, builder registrations, preferences, exits and subscriptions.
 
 use axum::body::Bytes;
 use axum::extract::State;
@@ -48,7 +48,7 @@ pub(super) async fn register(
     validate_each(&chain, registrations).await
 }
 
-/// These messages have the form of Gloas, also in the epoch before the fork.
+/// Accepts proposer preferences. They use the Gloas format even in the epoch before the fork.
 pub(super) async fn prefer(
     State(chain): Api,
     headers: HeaderMap,
@@ -62,7 +62,7 @@ pub(super) async fn prefer(
     validate_each(&chain, preferences).await
 }
 
-/// Tells builders who will ask them.
+/// Accepts builder preferences, which notify builders of the proposers that will request bids from them.
 pub(super) async fn prefer_builders(
     State(chain): Api,
     headers: HeaderMap,
@@ -73,7 +73,7 @@ pub(super) async fn prefer_builders(
     validate_each(&chain, preferences.into_iter().map(|entry| entry.auth).collect()).await
 }
 
-/// A request has one exit.
+/// Accepts a voluntary exit. Each request contains exactly one.
 pub(super) async fn exit(State(chain): Api, body: Bytes) -> Result<StatusCode, ErrorReply> {
     let exit: SignedVoluntaryExit = read_json(&body)?;
     for result in validation::messages(&chain, vec![exit]).await {
@@ -98,12 +98,12 @@ pub(super) async fn subscribe_sync(body: Bytes) -> Result<StatusCode, ErrorReply
     Ok(StatusCode::OK)
 }
 
-/// A beacon node cannot combine partial selection proofs.
+/// Rejects selection requests as not implemented, because a beacon node cannot combine partial selection proofs.
 pub(super) async fn selections() -> ErrorReply {
     ErrorReply::not_implemented("selections are for distributed validators; a beacon node combines no shares")
 }
 
-/// Parsed to check its format.
+/// A beacon committee subscription, parsed only to check its format.
 #[derive(Deserialize)]
 struct CommitteeSubscription {
     #[serde(rename = "validator_index")]
@@ -118,7 +118,7 @@ struct CommitteeSubscription {
     _is_aggregator: bool,
 }
 
-/// Parsed to check its format.
+/// A sync committee subscription, parsed only to check its format.
 #[derive(Deserialize)]
 struct SyncSubscription {
     #[serde(rename = "validator_index")]

@@ -1,4 +1,4 @@
-//! Requests for blocks.
+//! Beacon API handlers that return blocks, block headers and block roots.
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
@@ -48,7 +48,7 @@ pub(super) async fn blinded_block(State(chain): Api, Path(id): Path<String>) -> 
     block_response(&blinded.sign(body.signature()))
 }
 
-/// Only the latest blocks have a body, and the genesis block has none.
+/// Returns the full block for a block ID. Only recent blocks have a stored body, and the genesis block has none.
 fn body_of<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a SignedProposal, ErrorReply> {
     let block = find(chain, state, id)?;
     state
@@ -76,7 +76,7 @@ pub(super) async fn headers(State(chain): Api) -> Response {
     state_data([header_of(&chain, &state, state.head_at(&chain.node(), chain.now_ns()))])
 }
 
-/// The block that an identifier of the Beacon API names; where it names a slot, one on the branch of the head.
+/// Resolves a Beacon API block ID to a block. A slot is looked up on the branch of the beacon node's head.
 pub(super) fn find<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a Block, ErrorReply> {
     let node = chain.node();
     let (tree, head) = (state.tree(), state.head_at(&node, chain.now_ns()));

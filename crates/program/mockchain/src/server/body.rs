@@ -1,4 +1,4 @@
-//! Bodies of requests: lists in JSON or SSZ.
+//! Decodes and validates request bodies that contain JSON or SSZ lists.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::reply::{CONSENSUS_VERSION, ErrorReply, is_ssz, read_json, text};
 use crate::state::ValidatorMessage;
 use crate::{Shared, validation};
 
-/// A list of containers that are the same in every preset.
+/// Decodes a list of containers whose layout is the same in every preset.
 pub(super) fn read_list<T: Container + DeserializeOwned>(
     headers: &HeaderMap,
     body: &Bytes,
@@ -53,7 +53,7 @@ pub(super) fn read_list_of_preset<T>(
     items.collect::<Result<_, _>>().map_err(invalid)
 }
 
-/// The fork that the header names, which must be one of this chain.
+/// Returns the fork in the `Eth-Consensus-Version` header, which must be Fulu or later.
 pub(super) fn version(headers: &HeaderMap) -> Result<Fork, ErrorReply> {
     let name = text(headers, CONSENSUS_VERSION);
     let name = name.ok_or_else(|| ErrorReply::bad_request("Eth-Consensus-Version is missing"))?;
@@ -65,7 +65,8 @@ pub(super) fn version(headers: &HeaderMap) -> Result<Fork, ErrorReply> {
     Ok(fork)
 }
 
-/// Checks that the header names the fork of each slot. A wrong one is a fault of the sender like a wrong message.
+/// Checks that the `Eth-Consensus-Version` header matches the fork of each slot. A mismatch is logged as a rejection, like an invalid
+/// message.
 pub(super) fn check_version(
     chain: &Shared,
     headers: &HeaderMap,
@@ -82,7 +83,7 @@ pub(super) fn check_version(
     Ok(())
 }
 
-/// Validates each item. The answer lists the refused ones.
+/// Validates each message. The error response lists the rejected ones.
 pub(super) async fn validate_each<S: ValidatorMessage>(
     chain: &Arc<Shared>,
     messages: Vec<S>,

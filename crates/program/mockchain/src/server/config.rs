@@ -1,4 +1,4 @@
-//! The chain's configuration.
+//! Beacon API handlers for the chain's genesis, spec, fork schedule and deposit contract.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,8 @@ pub(super) async fn deposit_contract(State(chain): Api) -> Response {
     data(json!({ "chain_id": value("DEPOSIT_CHAIN_ID"), "address": value("DEPOSIT_CONTRACT_ADDRESS") }))
 }
 
-/// Only a rehearsal tells where it departs from its preset, because validator clients refuse other values.
+/// Returns the spec constants to serve. Only a rehearsal reports where it deviates from its preset, because validator clients reject
+/// non-preset values.
 fn constants(state: &ChainState) -> BTreeMap<String, String> {
     let (mut constants, scenario) = (state.spec().to_api(), state.scenario());
     if scenario.is_rehearsal {

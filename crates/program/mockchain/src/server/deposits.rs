@@ -1,4 +1,5 @@
-//! The queues of the state, and the requests of a rehearsal that are not in the Beacon API.
+//! Handlers for the state's pending deposits, withdrawals and consolidations, and for the rehearsal routes that are not part of the Beacon
+//! API.
 
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -40,13 +41,13 @@ fn queue(chain: &Served, id: &str, entries: impl Serialize) -> Result<Response, 
     Ok((consensus_version(fork), json_body(response)).into_response())
 }
 
-/// Takes the place of the deposit contract.
+/// Queues the posted deposits, standing in for the deposit contract.
 pub(super) async fn deposit(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let top_ups = validation::deposits(&chain, read_json(&body)?).await?;
     Ok(data(json!({ "top_ups": top_ups })))
 }
 
-/// Takes the place of the execution layer.
+/// Executes a wallet transaction, standing in for the execution layer.
 pub(super) async fn transaction(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let now_ns = chain.now_ns();
     match read_json::<Transaction>(&body)?.call()? {
@@ -61,7 +62,7 @@ pub(super) async fn transaction(State(chain): Api, body: Bytes) -> Result<Respon
     Ok(data(()))
 }
 
-/// Takes the place of another signer that gets the validator with this index slashed.
+/// Slashes the validator with the posted index, as if another signer had misused its key.
 pub(super) async fn slashing(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let event = chain.state().slash(read_json(&body)?, chain.now_ns())?;
     chain.publish(vec![event]);

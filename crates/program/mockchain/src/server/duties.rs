@@ -72,7 +72,8 @@ pub(super) async fn liveness(
     Ok(data(validators.iter().zip(live).map(say).collect::<Vec<Value>>()))
 }
 
-/// A beacon node that has left the chain serves the chain's duties all the same, but names a block of its own branch.
+/// Returns the dependent root of the epoch's duties, as this beacon node sees it. A node that no longer follows the chain still serves the
+/// chain's duties, but with a root from its own branch.
 fn dependent_root(chain: &Served, state: &ChainState, epoch: Epoch) -> Root {
     let node = chain.node();
     if node.behaviour.view == View::Current {

@@ -1,4 +1,4 @@
-//! Server-sent events.
+//! The Beacon API's stream of server-sent events.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -18,14 +18,14 @@ use super::{Api, Served};
 use crate::event::Event;
 use crate::fault::View;
 
-/// The pause between two comments that keep a connection alive.
+/// The interval between keep-alive comments on an event stream.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// A flood has this many events at once, and then this pause.
+/// The number of events in each burst from a flooding beacon node, and the interval between bursts.
 const FLOOD: (usize, Duration) = (10, Duration::from_millis(10));
 
 type Events = Sse<BoxStream<'static, Result<sse::Event, Infallible>>>;
 
-/// The query has topics as a list or one by one.
+/// Opens an event stream. The query gives the topics as a comma-separated list or as repeated parameters.
 pub(super) async fn events(State(chain): Api, RawQuery(query): RawQuery) -> Result<Events, ErrorReply> {
     let query = query.unwrap_or_default();
     let pairs = url::form_urlencoded::parse(query.as_bytes()).filter(|(name, _)| name == "topics");
@@ -61,7 +61,8 @@ pub(super) async fn events(State(chain): Api, RawQuery(query): RawQuery) -> Resu
     Ok(Sse::new(sent.map(Ok).take_until(end).boxed()))
 }
 
-/// The events about a block come when the beacon node sees the block. A slow client loses events, as with any beacon node.
+/// Streams the chain's events. Events about a block are delayed until this beacon node sees the block. A slow client loses events, as with
+/// any beacon node.
 fn of_chain(chain: Served, topics: BTreeSet<String>) -> impl Stream<Item = Event> + Send {
     // An event that nobody wants must not hold up those behind it.
     let is_wanted = move |event: &Event| event.sse_events().iter().any(|(topic, _)| topics.contains(*topic));
@@ -81,7 +82,8 @@ fn of_chain(chain: Served, topics: BTreeSet<String>) -> impl Stream<Item = Event
     })
 }
 
-/// What a beacon node announces in each slot apart from the chain: the block of its fork, and a head that it does not have.
+/// Streams the extra events that a faulty beacon node emits in each slot: the block of its own fork, and a phantom head that it cannot
+/// serve.
 fn of_slots(chain: Served) -> impl Stream<Item = Event> + Send {
     let slots = stream::iter(chain.endpoint.slot().0 + 1..).map(Slot);
     let of_slot = move |slot| {
@@ -131,7 +133,7 @@ fn head(chain: &Served) -> Event {
     state.head_event(state.head_at(&chain.node(), chain.now_ns()))
 }
 
-/// A head event, changed to name a block of that slot that does not exist.
+/// Alters a head event so that it refers to a nonexistent block in slot `of`.
 fn phantom(mut head: Event, of: Slot) -> Event {
     if let Event::Head { slot, block, .. } = &mut head {
         *slot = of;

@@ -64,7 +64,7 @@ fn result(state: &ChainState, method: &str, params: &Value) -> Result<Value, Cal
     })
 }
 
-/// A call names a payload as `latest`, by its hash, or by the object of EIP-1898.
+/// Returns the hash of the payload that a JSON-RPC block parameter refers to. The parameter is `latest`, a hash, or an EIP-1898 object.
 fn named_payload(state: &ChainState, parameter: &Value) -> Result<Hash32, CallError> {
     if parameter == "latest" {
         return Ok(state.latest_payload());

@@ -1,4 +1,4 @@
-//! Counts each request, and applies the faults that concern all routes alike.
+//! Middleware that counts each request, and applies the faults that affect all routes.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use super::{Api, Served};
 use crate::constants::BODY_BYTES;
 use crate::fault::{TransientFault, View};
 
-/// Parts of the routes under `validator` whose answers a validator signs.
+/// Path fragments of the `validator` routes that return data for a validator to sign.
 const SIGNED: [&str; 4] =
     ["attestation_data", "aggregate_attestation", "sync_committee_contribution", "/blocks/"];
-/// Parts of the routes that ask with the method POST. All other such routes submit something.
+/// Path fragments of the POST routes that only query data. All other POST routes submit something.
 const POSTED_QUERIES: [&str; 5] = ["/duties/", "/states/", "/liveness/", "/rewards/", "/validator/blocks/"];
-/// What an endless answer sends in each millisecond. Spaces are the beginning of both JSON and a line.
+/// The chunk that an endless response sends every millisecond. Spaces are a valid prefix of both a JSON document and an event stream line.
 static ENDLESS_CHUNK: [u8; 64 << 10] = [b' '; 64 << 10];
 
 pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Response {
@@ -68,7 +68,7 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
 }
 
 async fn never_respond(chain: &Served, request: Request) -> Response {
-    // Only after the body does the server notice that the client has given up.
+    // Read the body first. Only then can the server detect that the client has given up.
     drop(to_bytes(request.into_body(), BODY_BYTES).await);
     chain.ended.cancelled().await;
     ErrorReply::unavailable("the chain has ended").into_response()

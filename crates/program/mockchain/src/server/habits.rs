@@ -1,5 +1,5 @@
-//! Plays those habits of real clients that follow from a request's address. The handlers of the sync status and of registrations have
-//! the others.
+//! Middleware that imitates those quirks of real clients that depend on a request's URL. The sync status and registration handlers
+//! implement the other quirks.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -12,7 +12,8 @@ use super::reply::ErrorReply;
 use super::{Api, Served};
 use crate::clients::Habit;
 
-/// How long rewards take to compute, and a finalized state to replay, in eighths of a slot. Both are assumed, and were not measured.
+/// How long it takes to compute rewards (and, below, to replay a finalized state), in eighths of a slot. Both values are assumed, not
+/// measured.
 const REWARD_STEPS: i64 = 6;
 const REPLAY_STEPS: i64 = 32;
 
@@ -46,13 +47,14 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     })
 }
 
-/// The slot of a request for a new block.
+/// Returns the slot in the path of a block production request, or `None` for any other path.
 fn slot_to_build(path: &str) -> Option<Slot> {
     let (_, slot) = path.split_once("/validator/blocks/")?;
     slot.parse().ok().map(Slot)
 }
 
-/// `rewards` is the end of the path, as in `attestations/7`.
+/// Applies the client's quirks to a rewards request, by failing it or by keeping the beacon node busy. `rewards` is the end of the path,
+/// such as `attestations/7`.
 fn begin_rewards(chain: &Served, rewards: &str) -> Result<(), ErrorReply> {
     let (node, state) = (chain.node(), chain.state());
     let (kind, id) = rewards.split_once('/').unwrap_or_default();

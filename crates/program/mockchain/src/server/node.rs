@@ -1,4 +1,4 @@
-//! Requests about the node itself.
+//! Handlers for the Beacon API's `node` routes: version, sync status, health and peers.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -43,7 +43,7 @@ pub(super) async fn health(State(chain): Api) -> StatusCode {
     if behaviour.is_syncing || behaviour.is_optimistic { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK }
 }
 
-/// The chain has no network.
+/// Returns an empty node identity, because the chain has no p2p network.
 pub(super) async fn identity() -> Response {
     data(json!({
         "peer_id": "",
@@ -58,7 +58,7 @@ pub(super) async fn peers() -> Response {
     json_body(json!({ "data": [], "meta": { "count": 0 } }))
 }
 
-/// One peer, since clients treat a beacon node without peers as disconnected.
+/// Reports one connected peer, because clients treat a beacon node without peers as disconnected.
 pub(super) async fn peer_count() -> Response {
     data(json!({ "disconnected": "0", "connecting": "0", "connected": "1", "disconnecting": "0" }))
 }

@@ -1,4 +1,4 @@
-//! Payloads that come apart from their blocks, and payload attestations (Gloas).
+//! Handlers for execution payload envelopes and payload attestations (Gloas).
 
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
@@ -17,10 +17,10 @@ use super::reply::{ErrorReply, consensus_version, is_ssz, json_body, read_json, 
 use crate::state::{BlobSource, ReceivedPayload};
 use crate::validation;
 
-/// Whether a published payload has its blobs with it.
+/// The header that says whether a published payload includes its blobs.
 const BLOBS_INCLUDED: &str = "eth-blob-data-included";
 
-/// The unsigned payload of a block that was produced without it.
+/// Returns the unsigned payload envelope of a block that this beacon node produced.
 pub(super) async fn produced(
     State(chain): Api,
     headers: HeaderMap,
@@ -58,7 +58,7 @@ pub(super) async fn published(
     Ok((consensus_version(fork), response).into_response())
 }
 
-/// A header says whether the blobs are in the body.
+/// Accepts a signed payload envelope. The `Eth-Blob-Data-Included` header says whether the body includes the blobs.
 pub(super) async fn publish(
     State(chain): Api,
     headers: HeaderMap,
@@ -89,7 +89,7 @@ pub(super) struct SlotQuery {
     slot: Slot,
 }
 
-/// Without a block of the slot there is nothing to attest to.
+/// Returns the slot's payload attestation data, or 204 if the slot has no block to attest to.
 pub(super) async fn attestation_data(
     State(chain): Api,
     headers: HeaderMap,

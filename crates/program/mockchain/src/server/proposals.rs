@@ -35,7 +35,7 @@ struct Value {
 
 impl Value {
     fn of(proposal: &Proposal, chain: &Served) -> Value {
-        /// The highest number that the Beacon API allows, so that the sum of both parts overflows.
+        /// The highest value that the Beacon API allows, so that the sum of payload value and consensus value overflows.
         const HIGHEST: &str =
             "115792089237316195423570985008687907853269984665640564039457584007913129639935";
         let behaviour = chain.node().behaviour;
@@ -51,7 +51,7 @@ impl Value {
     }
 }
 
-/// 100 percent: the more valuable block wins.
+/// The default boost factor of 100 percent, with which the more valuable block wins.
 fn default_boost_factor() -> u64 {
     100
 }
@@ -92,12 +92,12 @@ pub(super) struct BlockQueryV4 {
     #[serde(default)]
     graffiti: Graffiti,
     include_payload: bool,
-    /// Only without a body.
+    /// The builder boost factor. Used only if the request has no body.
     #[serde(default = "default_boost_factor")]
     builder_boost_factor: u64,
 }
 
-/// The older form, without a configuration of builders.
+/// Produces a Gloas block for the older GET form of the request, which has no builder configuration.
 pub(super) async fn produce_v4(
     State(chain): Api,
     headers: HeaderMap,
@@ -107,7 +107,7 @@ pub(super) async fn produce_v4(
     produce_apart(&chain, &headers, slot, query, Builder::Public, None).await
 }
 
-/// The body, a configuration of builders, is required, and so is the header that names its fork.
+/// Produces a Gloas block for the POST form of the request. The builder configuration in the body and the fork header are both required.
 pub(super) async fn produce_v4_with_builders(
     State(chain): Api,
     headers: HeaderMap,
@@ -134,7 +134,7 @@ pub(super) async fn produce_v4_with_builders(
     produce_apart(&chain, &headers, slot, query, winner, winner_url).await
 }
 
-/// A block whose payload is apart from it.
+/// Produces a Gloas block, whose payload is published separately.
 async fn produce_apart(
     chain: &Served,
     headers: &HeaderMap,
@@ -181,7 +181,7 @@ async fn produce_apart(
     Ok(response)
 }
 
-/// Blocks of Gloas have a request of their own.
+/// Checks that the request's version matches the slot's fork: v3 before Gloas, and v4 (`is_apart`) from Gloas on.
 fn check_generation(chain: &Shared, slot: Slot, is_apart: bool) -> Result<(), ErrorReply> {
     let fork = chain.state().fork_of(slot);
     if (fork >= Fork::Gloas) == is_apart {

@@ -1,4 +1,4 @@
-//! The relays of a rehearsal, as far as a node asks them itself. Their bids come through the beacon node.
+//! The status route of a rehearsal's relays, which a node queries directly. The relays' bids come through the beacon node.
 
 use axum::extract::Path;
 use axum::http::StatusCode;

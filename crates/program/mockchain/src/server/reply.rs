@@ -1,4 +1,4 @@
-//! Answers in the shape of the Beacon API.
+//! Helpers for building responses in the Beacon API's format.
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
@@ -14,22 +14,22 @@ use super::super::rejection::Rejection;
 pub(super) const CONSENSUS_VERSION: &str = "eth-consensus-version";
 const OCTET_STREAM: &str = "application/octet-stream";
 
-/// `{"data": …}`.
+/// Builds a JSON response of the form `{"data": …}`.
 pub(super) fn data(data: impl Serialize) -> Response {
     axum::Json(json!({ "data": data })).into_response()
 }
 
-/// `{"data": …}` about a state or a block.
+/// Builds a `{"data": …}` response about a state or a block, with the `execution_optimistic` and `finalized` flags.
 pub(super) fn state_data(data: impl Serialize) -> Response {
     axum::Json(json!({ "execution_optimistic": false, "finalized": false, "data": data })).into_response()
 }
 
-/// Any JSON.
+/// Builds a response with an arbitrary JSON body.
 pub(super) fn json_body(body: Value) -> Response {
     axum::Json(body).into_response()
 }
 
-/// The JSON of an answer or an event, as an optimistic beacon node sends it.
+/// Sets `execution_optimistic` to true in the JSON of a response or an event.
 pub(super) fn optimistic(json: &str) -> String {
     json.replace(r#""execution_optimistic":false"#, r#""execution_optimistic":true"#)
 }
@@ -39,7 +39,7 @@ pub(super) fn consensus_version(fork: Fork) -> [(HeaderName, &'static str); 1] {
     [(HeaderName::from_static(CONSENSUS_VERSION), fork.name())]
 }
 
-/// SSZ.
+/// Builds a response with an SSZ body.
 pub(super) fn ssz(bytes: Vec<u8>) -> Response {
     ([(header::CONTENT_TYPE, OCTET_STREAM)], bytes).into_response()
 }
@@ -62,7 +62,7 @@ pub(super) fn wants_ssz(headers: &HeaderMap) -> bool {
     liking(OCTET_STREAM) > liking("application/json").max(liking("*/*"))
 }
 
-/// A header's text.
+/// Returns a header's value, if it is present and is valid text.
 pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
@@ -76,7 +76,7 @@ fn weight(part: &str, kind: &str) -> Option<f32> {
     Some(weight.and_then(|weight| weight.parse().ok()).unwrap_or(1.0))
 }
 
-/// An error answer: `{"code": …, "message": …}`, with a message for each refused item of a list.
+/// An error response: `{"code": …, "message": …}`, with a further message for each rejected item of a list.
 #[derive(Debug)]
 pub(super) struct ErrorReply {
     status: StatusCode,

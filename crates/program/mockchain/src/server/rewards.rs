@@ -1,4 +1,4 @@
-//! Requests for rewards.
+//! Beacon API handlers for attestation, block and sync committee rewards.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ pub(super) async fn attestations(
     Path(epoch): Path<Epoch>,
     body: Bytes,
 ) -> Result<Response, ErrorReply> {
-    // The answer may be long, and is written without the lock on the state.
+    // The response may be large, so it is built without holding the state lock.
     let (wanted, all) = {
         let state = chain.state();
         let unpaid =
@@ -66,7 +66,7 @@ pub(super) async fn sync_committee(
     Ok(state_data(rewards.map(entry).collect::<Vec<Value>>()))
 }
 
-/// Which validators a request asks for: all, if it names none.
+/// Returns a filter for the validators that the request lists. An empty list selects all validators.
 fn wanted(state: &ChainState, body: &Bytes) -> Result<impl Fn(ValidatorIndex) -> bool + use<>, ErrorReply> {
     let ids: Vec<String> = if body.is_empty() { Vec::new() } else { read_json(body)? };
     let find = |id: &String| {

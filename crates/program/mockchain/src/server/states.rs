@@ -1,4 +1,4 @@
-//! Requests for states, as far as this chain has them.
+//! Handlers for the Beacon API's state routes, limited to the parts of a state that this chain keeps.
 
 use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
@@ -40,7 +40,7 @@ pub(super) async fn finality_checkpoints(
     })))
 }
 
-/// An empty list lets all builders pass.
+/// The filters in a request for builders. An empty list matches all builders.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct BuilderFilter {
@@ -48,7 +48,7 @@ struct BuilderFilter {
     statuses: Vec<String>,
 }
 
-/// All builders of this chain are active from Gloas on, and keep a stake of 1,000 ETH.
+/// Lists the builders that match the filter. From Gloas on, all of this chain's builders are active, with a constant stake of 1,000 ETH.
 pub(super) async fn builders(
     State(chain): Api,
     Path(id): Path<String>,
@@ -82,7 +82,7 @@ pub(super) struct CommitteesQuery {
     epoch: Option<Epoch>,
 }
 
-/// Responds for the requested epoch, or else for the current one.
+/// Returns the attestation committees of the requested epoch, which defaults to the current one.
 pub(super) async fn committees(
     State(chain): Api,
     Path(id): Path<String>,
@@ -104,7 +104,7 @@ pub(super) async fn committees(
     Ok(state_data(places.map(describe).collect::<Vec<Value>>()))
 }
 
-/// Responds for the requested epoch, or else for the current one.
+/// Returns the sync committee of the requested epoch, which defaults to the current one.
 pub(super) async fn sync_committees(
     State(chain): Api,
     Path(id): Path<String>,
@@ -120,7 +120,7 @@ pub(super) async fn sync_committees(
     Ok(state_data(json!({ "validators": committee.positions(), "validator_aggregates": parts })))
 }
 
-/// The block of a state, found by a block identifier or a state root.
+/// Resolves a state ID, which is a block ID or a state root, to the state's block.
 pub(super) fn find_state<'a>(
     chain: &Served,
     state: &'a ChainState,

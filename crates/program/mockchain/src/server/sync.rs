@@ -1,4 +1,4 @@
-//! The sync committee's messages and contributions.
+//! Beacon API handlers for sync committee messages and contributions.
 
 use axum::body::Bytes;
 use axum::extract::{Query, State};
@@ -28,7 +28,7 @@ pub(super) struct ContributionQuery {
     beacon_block_root: Root,
 }
 
-/// An aggregate of the messages that the chain has received.
+/// Returns a contribution that aggregates the sync committee messages received so far.
 pub(super) async fn contribution(
     State(chain): Api,
     headers: HeaderMap,

@@ -1,4 +1,4 @@
-//! Requests for validators.
+//! Beacon API handlers that look up validators.
 
 use axum::body::Bytes;
 use axum::extract::{Path, RawQuery, State};
@@ -12,7 +12,7 @@ use super::reply::{ErrorReply, read_json, state_data};
 use super::states::find_state;
 use crate::state::ChainState;
 
-/// The query has filters as lists or one by one.
+/// Lists validators. The query gives the `id` and `status` filters as comma-separated lists or as repeated parameters.
 pub(super) async fn validators(
     State(chain): Api,
     Path(id): Path<String>,
@@ -58,7 +58,7 @@ pub(super) async fn validator(
     found.map(state_data).ok_or_else(|| ErrorReply::not_found(format!("no validator {validator}")))
 }
 
-/// Unknown validators are left out. Without a filter, the answer has all.
+/// Lists the validators that match the filters, or all validators if there are no filters. Unknown validators are omitted.
 fn list(
     state: &ChainState,
     now_ns: i64,
@@ -81,7 +81,7 @@ fn list(
     Ok(state_data(validators.collect::<Vec<Value>>()))
 }
 
-/// `active` covers all statuses that begin with it, and so on.
+/// Whether a status filter matches `status`. A general filter such as `active` matches every status with that prefix.
 fn covers(filter: &str, status: &str) -> bool {
     let rest = status.strip_prefix(filter);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('_'))

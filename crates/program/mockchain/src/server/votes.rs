@@ -1,4 +1,4 @@
-//! Attestations and aggregates of them.
+//! Beacon API handlers for attestations and aggregates.
 
 use axum::body::Bytes;
 use axum::extract::{Query, State};
@@ -50,7 +50,7 @@ pub(super) struct AggregateQuery {
     committee_index: CommitteeIndex,
 }
 
-/// An aggregate of the messages that the chain has received.
+/// Returns an aggregate of the matching attestations received so far.
 pub(super) async fn aggregate(
     State(chain): Api,
     headers: HeaderMap,

@@ -38,7 +38,7 @@ impl ReceivedAggregate {
         self.message.aggregator_index()
     }
 
-    /// Its committee: there must be exactly one.
+    /// Returns the aggregate's committee, and fails unless there is exactly one.
     fn committee(&self) -> Result<CommitteeIndex, Rejection> {
         match self.aggregate.committees()[..] {
             [committee] => Ok(committee),
@@ -144,7 +144,7 @@ impl ChainState {
         Ok(())
     }
 
-    /// The aggregate of a committee's attestations for that data, as far as a beacon node has them.
+    /// Aggregates the committee's attestations for `data_root` that this beacon node has received.
     pub(crate) fn aggregate(
         &self,
         node: &BeaconNode,

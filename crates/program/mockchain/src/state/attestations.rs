@@ -25,7 +25,8 @@ impl ValidatorMessage for SingleAttestation {
         Ok(vec![Claim { keys, root: signing_root(data.root(), domain), signature }])
     }
 
-    /// Slashing rules come first: an otherwise invalid attestation can be slashable, too.
+    /// Validates and records the attestation. The slashing rules are checked first, because an otherwise invalid attestation can still be
+    /// slashable.
     fn take(&self, state: &mut ChainState, arrived_ns: i64, signatures: &[Option<Signature>]) -> Taken {
         let SingleAttestation { attester_index, data, .. } = *self;
         let signature = holding(signatures, 0, Rejection::WrongSignature(attester_index))?;
@@ -55,7 +56,7 @@ impl ChainState {
         self.check_vote(&attestation.data)
     }
 
-    /// Whether an attestation may be published now (EIP-7045) and has the format of Electra.
+    /// Checks that an attestation may be published now (EIP-7045), and that it has the Electra format.
     pub(super) fn check_vote_time(&self, now_ns: i64, data: &AttestationData) -> Result<(), Rejection> {
         let (slot, epoch) = (data.slot, self.spec.epoch_of(data.slot));
         self.check_begun(now_ns, slot)?;
@@ -79,7 +80,7 @@ impl ChainState {
         if right { Ok(()) } else { Err(Rejection::WrongCommittee { validator, slot }) }
     }
 
-    /// Whether source and target match the branch of the attestation's head.
+    /// Checks that the source and target match the branch of the attestation's head.
     pub(super) fn check_vote(&self, data: &AttestationData) -> Result<(), Rejection> {
         let unknown = || Rejection::UnknownHead(data.beacon_block_root);
         let head = self.tree.block(&data.beacon_block_root).ok_or_else(unknown)?;

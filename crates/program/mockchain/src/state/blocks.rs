@@ -23,11 +23,11 @@ use super::message::Claim;
 /// A received block.
 pub(crate) struct Arrival<'a> {
     pub(crate) at_ns: i64,
-    /// When its signatures were verified.
+    /// When the block's signatures were verified, in nanoseconds since genesis.
     pub(crate) verified_ns: i64,
     pub(crate) signed: &'a SignedProposal,
     pub(crate) content: &'a Content,
-    /// Whether it was a blinded block.
+    /// Whether the block was submitted blinded.
     pub(crate) blinded: bool,
 }
 
@@ -35,19 +35,19 @@ pub(crate) struct Arrival<'a> {
 pub(crate) struct BlockClaims {
     /// The proposer's signature over the block.
     block: Claim,
-    /// Its signature over the epoch.
+    /// The proposer's RANDAO reveal, a signature over the epoch.
     randao: Claim,
-    /// One for each attestation in the block; none if its bits match no committees.
+    /// The signature of each attestation in the block. `None` if an attestation's bits do not match its committees.
     aggregates: Vec<Option<Claim>>,
-    /// One for each exit in the block; none for an unknown validator.
+    /// The signature of each exit in the block. `None` if an exit's validator is unknown.
     exits: Vec<Option<Claim>>,
-    /// The signature of the sync committee; none without signers.
+    /// The sync aggregate's signature. `None` if it has no signers.
     sync: Option<Claim>,
-    /// One for each payload attestation in the block; none if the seats match no committee.
+    /// The signature of each payload attestation in the block. `None` if its positions do not match the payload committee.
     payload_votes: Vec<Option<Claim>>,
 }
 
-/// Which of the signatures are valid.
+/// Which of a block's signatures are valid.
 pub(crate) struct BlockChecks {
     block: bool,
     randao: bool,
@@ -66,7 +66,7 @@ impl BlockClaims {
         proposer.into_iter().chain(operations).chain(committees).collect()
     }
 
-    /// The results for that list.
+    /// Maps the verification results, given in the order of `list`, back to the parts of the block.
     pub(crate) fn checks(&self, verified: &[Option<Signature>]) -> BlockChecks {
         assert_eq!(verified.len(), self.list().len(), "one result for each claim");
         let mut holds = verified.iter().map(Option::is_some);
@@ -113,8 +113,8 @@ impl ChainState {
         })
     }
 
-    /// Adds a block. Slashing rules come first: an otherwise invalid block can be slashable, too. Returns whether it is
-    /// new.
+    /// Validates and adds a block, and returns whether it is new. The slashing rules are checked first, because an otherwise invalid block
+    /// can still be slashable.
     pub(crate) fn propose(
         &mut self,
         arrival: &Arrival<'_>,

@@ -94,18 +94,18 @@ impl ChainState {
         Ok(validators.iter().filter_map(duty).collect())
     }
 
-    /// The attester duties of an epoch depend on the last block before the previous epoch.
+    /// Returns the dependent root of an epoch's attester duties: the last block before the previous epoch.
     pub(crate) fn attester_dependent_root(&self, epoch: Epoch) -> Root {
         self.tree.dependent_root(epoch.0.checked_sub(1).map(Epoch))
     }
 
-    /// Since Fulu, proposer duties have the same dependent root as attester duties (EIP-7917). The first version of the
-    /// endpoint still returns the last block before the epoch.
+    /// Returns the dependent root for the v1 proposer duties route: the last block before the epoch. Since Fulu, proposer duties really
+    /// have the same dependent root as attester duties (EIP-7917), but v1 keeps the old definition.
     pub(crate) fn proposer_dependent_root(&self, head: &Root, epoch: Epoch) -> Root {
         self.tree.dependent_root_on(head, Some(epoch))
     }
 
-    /// Which of the validators were active in an epoch that has begun.
+    /// Returns, for each validator, whether the chain received a message from it in `epoch`. The epoch must have started.
     pub(crate) fn liveness(
         &self,
         now_ns: i64,

@@ -1,4 +1,4 @@
-//! What an execution client knows of this chain. Only the builders' transfers move ETH there.
+//! The chain as a mock execution client sees it. The builders' transfers are the only transactions that move ETH.
 
 use eth::{Address, Epoch, Hash32};
 
@@ -13,14 +13,15 @@ impl ChainState {
         if head.has_payload() { head.execution.hash } else { head.execution_parent.hash }
     }
 
-    /// An account's balance after the payload with this hash, from the blocks that are kept. `None` for an unknown payload.
+    /// Returns an account's balance after the payload with this hash, computed from the blocks still in memory. `None` for an unknown
+    /// payload.
     pub(crate) fn balance_wei(&self, account: Address, payload: Hash32) -> Option<u128> {
         let blocks = self.executed_until(payload)?;
         let transfers = blocks.into_iter().filter_map(transfer_in);
         Some(transfers.filter(|transfer| transfer.to == account).map(Transfer::wei).sum())
     }
 
-    /// The hash of the adopted payload that has the transfer with this hash.
+    /// Returns the hash of the canonical payload that contains the transfer with this transaction hash.
     pub(crate) fn payload_with(&self, transaction: Hash32) -> Option<Hash32> {
         let has_it =
             |block: &&Block| transfer_in(block).is_some_and(|transfer| transfer.hash() == transaction);
@@ -28,7 +29,7 @@ impl ChainState {
         Some(block.execution.hash)
     }
 
-    /// The blocks of this payload and of the payloads that it builds on, the latest first.
+    /// Returns the beacon blocks of this payload and of its ancestor payloads, latest first.
     fn executed_until(&self, payload: Hash32) -> Option<Vec<&Block>> {
         let tip =
             self.tree.latest_first().find(|block| block.execution.hash == payload && block.has_payload())?;

@@ -1,4 +1,4 @@
-//! Validates voluntary exits (`process_voluntary_exit`) and applies them. Validators of genesis need no minimum age:
+//! Validates voluntary exits (`process_voluntary_exit`) and applies them. Genesis validators need no minimum age, because
 //! `SHARD_COMMITTEE_PERIOD` is longer than most of these chains run.
 
 use std::collections::BTreeSet;
@@ -88,12 +88,12 @@ impl ChainState {
         }
     }
 
-    /// `compute_activation_exit_epoch`.
+    /// Returns the epoch in which an exit initiated in `epoch` takes effect (`compute_activation_exit_epoch`).
     pub(super) fn exit_epoch_after(&self, epoch: Epoch) -> Epoch {
         Epoch(epoch.0.saturating_add(1 + self.scenario.exit_lookahead_epochs))
     }
 
-    /// Returns the validator's exit epoch.
+    /// Schedules the validator's exit, and returns its exit epoch.
     pub(super) fn initiate_exit(&mut self, validator: ValidatorIndex, now: Epoch) -> Epoch {
         let exit_epoch = self.exit_epoch_after(now);
         self.schedule.leave(validator, exit_epoch);

@@ -1,10 +1,10 @@
-//! Brings the Gloas fork of a rehearsal forward, when its operator is ready.
+//! Brings a rehearsal's Gloas fork forward once the operator is ready for it.
 
 use eth::{Epoch, Fork, Slot};
 
 use super::ChainState;
 
-/// The slots in which a node notices another fork schedule at its beacon node, and restarts with that.
+/// The number of slots that a node needs to detect a changed fork schedule at its beacon node and restart with it.
 const DETECTION_SLOTS: u64 = 6;
 
 impl ChainState {

@@ -33,7 +33,7 @@ impl ChainState {
         events
     }
 
-    /// Keeps a block's body. It has no blobs, since those are large.
+    /// Stores the body of a recent block. The body comes without its blobs, because they are large.
     pub(crate) fn keep_body(&mut self, body: SignedProposal) {
         self.bodies.push_back(body);
         if self.bodies.len() > BODIES_KEPT {
@@ -56,8 +56,8 @@ impl ChainState {
         self.messages.proposals.entry(slot).or_insert(proposed);
     }
 
-    /// The reorg event for the new head, if it is on another branch. If the scenario asked for the reorg, the duties
-    /// that depend on it are shuffled again.
+    /// Returns a reorg event if the new head is on another branch. If this is the scenario's reorg, it also reshuffles the duties whose
+    /// dependent root changed.
     fn reorganize(&mut self, old_head: &Block) -> Option<Event> {
         let head = self.tree.head();
         let (slot, new_head, new_state) = (head.header.slot, head.root, head.header.state_root);

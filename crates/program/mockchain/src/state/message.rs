@@ -1,4 +1,5 @@
-//! Messages of validators. All are validated in the same three steps.
+//! The common interface of validator messages, which are all validated in the same three steps: list the signatures, verify them, and apply
+//! the message.
 
 use bls::{PublicKey, Signature};
 use eth::{Root, SignatureBytes};
@@ -8,22 +9,23 @@ use super::super::history::Seen;
 use super::super::rejection::Rejection;
 use super::ChainState;
 
-/// A message of a validator.
+/// A signed message from a validator, which the chain can validate and add to its state.
 pub(crate) trait ValidatorMessage {
-    /// Its name in the message log.
+    /// Describes the message for the message log.
     fn name(&self) -> String;
 
-    /// The signatures to verify. An error if the message is invalid in any case.
+    /// Returns the signatures to verify. Fails if the message is invalid regardless of its signatures.
     fn claims(&self, state: &ChainState, arrived_ns: i64) -> Result<Vec<Claim>, Rejection>;
 
-    /// Adds it to the state. `signatures` has the valid ones, in the order of the claims.
+    /// Adds the message to the state. `signatures` has one entry per claim, in order, which is `None` if that signature is invalid.
     fn take(&self, state: &mut ChainState, arrived_ns: i64, signatures: &[Option<Signature>]) -> Taken;
 }
 
-/// Whether a message is new, and the event for it.
+/// The result of adding a message to the state: whether it is new, and the event to publish.
 pub(crate) type Taken = Result<(Seen, Option<Event>), Rejection>;
 
-/// A signature with its keys and its message. With several keys it is an aggregate. Without keys it is only decoded.
+/// A signature to verify, with its public keys and signing root. With several keys it is verified as an aggregate, and with none it is only
+/// decoded.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Claim {
     pub(crate) keys: Vec<PublicKey>,
@@ -31,7 +33,7 @@ pub(crate) struct Claim {
     pub(crate) signature: SignatureBytes,
 }
 
-/// The signature at a position, if it is valid.
+/// Returns the signature at index `place` if it is valid, or else the rejection `otherwise`.
 pub(super) fn holding(
     signatures: &[Option<Signature>],
     place: usize,

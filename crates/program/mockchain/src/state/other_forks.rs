@@ -1,4 +1,4 @@
-//! Forks that the chain holds invalid. They grow by themselves, as if the rest of a large network followed them.
+//! Simulates forks that the chain considers invalid. They grow by themselves, as if the rest of a large network followed them.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::super::tree::Block;
 use super::{BlockRequest, ChainState};
 
 impl ChainState {
-    /// Gives the fork that begins in `from` its blocks up to a slot. Returns the block of that slot.
+    /// Extends the fork that starts in slot `from` with blocks up to slot `until`. Returns the block of that slot.
     pub(crate) fn grow_other_fork(&mut self, from: Slot, until: Slot) -> Option<&Block> {
         let behaviour = Behaviour { view: View::Forked(from), ..Behaviour::default() };
         let node = BeaconNode { behaviour, ..BeaconNode::default() };
@@ -26,7 +26,8 @@ impl ChainState {
         self.tree.ancestor(&self.head_at(&node, i64::MAX).root, until)
     }
 
-    /// A fork from slot 0 on stands for one that began before the run, so even its first target differs.
+    /// Creates a different genesis block for a fork that starts in slot 0. Such a fork represents one that began before the run, so even
+    /// its first target differs.
     fn other_genesis(&self) -> Option<Block> {
         let genesis = self.tree.block(&self.tree.genesis())?;
         let header = BeaconBlockHeader { state_root: genesis.root, ..genesis.header };
@@ -71,7 +72,7 @@ impl ChainState {
         Some(block)
     }
 
-    /// Whether a block is of a fork that the chain holds invalid.
+    /// Whether a block is on a fork that the chain considers invalid.
     pub(super) fn is_of_other_fork(&self, root: &Root) -> bool {
         self.tree.any_block(root).is_some_and(|block| block.other_fork.is_some())
     }

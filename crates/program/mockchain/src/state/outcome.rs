@@ -11,12 +11,12 @@ use super::super::message_log::{
 use super::super::schedule::SyncCommittee;
 use super::ChainState;
 
-/// `TARGET_AGGREGATORS_PER_COMMITTEE`, and the same for sync subcommittees: with fewer than twice as many members, all
-/// aggregate.
+/// `TARGET_AGGREGATORS_PER_COMMITTEE`, which has the same value for sync subcommittees. In a committee of less than twice this size, every
+/// member aggregates.
 const TARGET_AGGREGATORS: usize = 16;
 
 impl ChainState {
-    /// The state of a slot's duties so far.
+    /// Returns the slot's expected duties, and which of them have been performed so far.
     pub(crate) fn slot_outcome(&self, slot: Slot) -> SlotOutcome {
         let sync = self.schedule.sync_committee_signing(slot);
         let next = self.tree.canonical(Slot(slot.0.saturating_add(1)));
@@ -80,7 +80,7 @@ impl ChainState {
         })
     }
 
-    /// A committee that has seen no block in time does not attest.
+    /// Returns an outcome for each payload committee member. Empty if no block arrived in time, because the committee then does not attest.
     fn payload_voter_outcomes(&self, slot: Slot) -> Vec<PayloadVoterOutcome> {
         let due_ns = self.spec.payload_attestation_due_ns();
         let proposed = self.messages.proposal(slot).filter(|proposed| proposed.arrived_ns < due_ns);
@@ -163,8 +163,8 @@ impl ChainState {
     }
 }
 
-/// An entry for each expected aggregator with its message. In large committees the aggregators are unknown: then an
-/// entry for each received message, or one without an aggregator.
+/// Pairs each expected aggregator with its message, if one arrived. A large committee's aggregators are unknown, so it gets one entry per
+/// received message, or a single empty entry if none arrived.
 fn due<T: Copy>(
     members: &[ValidatorIndex],
     positions: usize,

@@ -56,7 +56,7 @@ impl ValidatorMessage for PayloadAttestationMessage {
 }
 
 impl ChainState {
-    /// The payload attestation data of a slot as of now, at a beacon node with this head; none without a block of the slot.
+    /// Returns the slot's current payload attestation data at a beacon node with this head. `None` if the slot has no block.
     pub(crate) fn payload_attestation_data(
         &self,
         now_ns: i64,
@@ -74,7 +74,7 @@ impl ChainState {
         }))
     }
 
-    /// Whether the payload of a block has come before its due time.
+    /// Whether the block's payload arrived before its deadline.
     pub(super) fn was_in_time(&self, block: &Block) -> bool {
         let due_ns = self.spec.slot_start_ns(block.header.slot) + self.spec.payload_due_ns();
         let arrived = block.promised.as_ref().and_then(|promised| promised.arrived_ns);
@@ -92,8 +92,8 @@ impl ChainState {
         Ok(())
     }
 
-    /// Refuses the payload attestations that denied a payload which then came in time. Their validators should have waited until it
-    /// was due.
+    /// Logs a rejection for each payload attestation that reported the payload as absent before it then arrived in time. Those validators
+    /// should have waited for the deadline.
     pub(super) fn name_denials(&mut self, slot: Slot, block: Root) {
         let of_slot = (slot, ValidatorIndex(0))..=(slot, ValidatorIndex(u64::MAX));
         let votes = self.messages.payload_votes.range(of_slot);
@@ -110,7 +110,7 @@ fn vote_name(validator: ValidatorIndex, slot: Slot) -> String {
     format!("vote of validator {validator} on the payload of slot {slot}")
 }
 
-/// A payload brings its blobs with it.
+/// Whether the block's blob data is available: either its payload has arrived, which brings the blobs, or it has no blobs.
 fn has_blobs(block: &Block) -> bool {
     block.has_payload() || block.promised.as_ref().is_some_and(|promised| promised.commitments.is_empty())
 }

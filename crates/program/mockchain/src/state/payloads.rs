@@ -1,4 +1,4 @@
-//! Validates payloads that come apart from their blocks: the rules of the `execution_payload` topic (Gloas).
+//! Validates payloads that are published separately from their blocks, by the rules of the `execution_payload` topic (Gloas).
 
 use bls::Signature;
 use eth::containers::gloas::{
@@ -27,9 +27,9 @@ pub(crate) struct ReceivedPayload {
 
 /// Where the blobs of a received payload are.
 pub(crate) enum BlobSource {
-    /// They came with it.
+    /// The blobs and their proofs were submitted with the payload.
     Included((CellProofs, Blobs)),
-    /// The beacon node with this number got the payload, and has to have the blobs from building the block.
+    /// The payload was submitted without blobs to the beacon node with this number, which must still have them from building the block.
     BeaconNode(u8),
 }
 
@@ -43,8 +43,8 @@ impl ReceivedPayload {
         Slot(self.signed.message.payload.slot_number)
     }
 
-    /// Refuses a copy of a known payload that comes without blobs to a beacon node that did not build it. That is no fault of the
-    /// sender, who tries this when its beacon node has not seen the payload yet.
+    /// Rejects a duplicate of a known payload that is submitted without blobs to a beacon node that did not build it. This is not the
+    /// sender's fault: it tries this when its beacon node has not seen the payload yet.
     pub(crate) fn check_copy(&self, state: &ChainState) -> Result<(), Rejection> {
         if state.known.contains(self.slot(), &self.fingerprint) {
             self.check_blobs_are_there(state)
@@ -96,7 +96,7 @@ impl ValidatorMessage for ReceivedPayload {
 }
 
 impl ChainState {
-    /// The block of a payload, which must match the block's bid.
+    /// Checks that a payload matches the bid in its block, and returns that block.
     fn check_promised(&self, received: &ReceivedPayload) -> Result<&Block, Rejection> {
         let (message, root) = (&received.signed.message, received.block());
         let block = self.tree.block(&root).ok_or(Rejection::UnknownBlock(root))?;
@@ -114,7 +114,8 @@ impl ChainState {
         if belong { Ok(block) } else { Err(Rejection::WrongPayload("blobs")) }
     }
 
-    /// Adds the payload of a known block. If the payload has come in time, earlier payload attestations that denied it are refused.
+    /// Adds the payload of a known block. If it arrived in time, earlier payload attestations that reported it as absent are logged as
+    /// rejected.
     fn reveal(&mut self, signed: SignedExecutionPayloadEnvelope, arrived_ns: i64) -> Option<Event> {
         let root = signed.message.beacon_block_root;
         let event = {
@@ -146,7 +147,7 @@ impl ChainState {
         Some(event)
     }
 
-    /// The builder publishes its payload as soon as it has seen the block.
+    /// Publishes the block's payload if it is a builder's. Builders do so as soon as they see the block.
     pub(super) fn reveal_of_builder(&mut self, root: Root, arrived_ns: i64) -> Option<Event> {
         let promised = self.tree.block(&root)?.promised.as_ref()?;
         promised.payload.builder?;
@@ -155,12 +156,12 @@ impl ChainState {
         self.reveal(SignedExecutionPayloadEnvelope { message, ..Default::default() }, arrived_ns)
     }
 
-    /// A payload that came apart from its block, if it is one of the latest.
+    /// Returns a block's separately published payload, if it is recent enough to be kept.
     pub(crate) fn payload(&self, block: &Root) -> Option<&SignedExecutionPayloadEnvelope> {
         self.payloads.iter().find(|signed| signed.message.beacon_block_root == *block)
     }
 
-    /// The payload that a beacon node produced a block with, as long as it is the latest of its slot.
+    /// Returns the payload that a beacon node built for `block`. It is kept only until a block is built for a later slot.
     pub(crate) fn produced_payload(
         &self,
         node: u8,
@@ -173,7 +174,8 @@ impl ChainState {
         Some(contents.signed_execution_payload_envelope.message)
     }
 
-    /// The execution block that a payload of a slot builds on: that of the parent, if it came in time.
+    /// Returns the execution block that a payload in `slot` builds on: the parent's payload if that arrived in time, or else the preceding
+    /// payload.
     pub(super) fn latest_execution(&self, parent: &Block, slot: Slot) -> ExecutionBlock {
         let Some(promised) = &parent.promised else { return parent.execution };
         let begun_ns = self.spec.slot_start_ns(parent.header.slot);
@@ -184,14 +186,16 @@ impl ChainState {
         if is_there { parent.execution } else { parent.execution_parent }
     }
 
-    /// The index in an attestation of a slot: 1 if the payload of an earlier block is there.
+    /// Returns the `index` for attestation data in `slot`. Since Gloas, it is 1 if the head is from an earlier slot and its payload has
+    /// arrived. Otherwise it is 0.
     pub(super) fn payload_index(&self, head: &Block, slot: Slot) -> CommitteeIndex {
         let is_reported = self.fork_of(slot) >= Fork::Gloas && head.header.slot < slot;
         let arrived = head.promised.as_ref().and_then(|promised| promised.arrived_ns);
         CommitteeIndex(u64::from(is_reported && arrived.is_some()))
     }
 
-    /// Whether an attestation has the right index. While the payload was on its way, both 0 and 1 are right.
+    /// Checks the attestation data's `index`. If the head's payload was still in transit at the start of the slot, both 0 and 1 are
+    /// accepted.
     pub(super) fn check_index(&self, data: &AttestationData, head: &Block) -> Result<(), Rejection> {
         let expected = self.payload_index(head, data.slot);
         let came_meanwhile = |promised: &Promised| {
@@ -203,7 +207,7 @@ impl ChainState {
     }
 }
 
-/// What differs between two payloads.
+/// Returns the name of the part in which two payload envelopes differ, or `None` if they are equal.
 fn difference(found: &ExecutionPayloadEnvelope, expected: &ExecutionPayloadEnvelope) -> Option<&'static str> {
     match () {
         () if found == expected => None,

@@ -73,8 +73,8 @@ impl ChainState {
         self.preferences.get(&(slot, dependent_root)).map(|preferences| preferences.fee_recipient)
     }
 
-    /// The fee recipient of a validator's block in a slot, if it is known: from the proposer preferences since Gloas, and before
-    /// from what its client sent in that epoch or the two before.
+    /// Returns the fee recipient for a validator's block in `slot`, if known. Since Gloas it comes from the proposer preferences. Before
+    /// Gloas, the validator's client must have sent it in that epoch or the previous two.
     pub(crate) fn fee_recipient(&self, validator: ValidatorIndex, slot: Slot) -> Option<Address> {
         if self.fork_of(slot) >= Fork::Gloas { self.preferred(slot) } else { self.prepared(validator, slot) }
     }

@@ -20,19 +20,19 @@ use super::message::Claim;
 /// The parameters of a client's request for a block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BlockRequest {
-    /// The beacon node that is asked.
+    /// The beacon node that received the request.
     pub(crate) node: BeaconNode,
     pub(crate) slot: Slot,
     pub(crate) randao_reveal: SignatureBytes,
     pub(crate) graffiti: Graffiti,
-    /// The factor for a builder's block, percent. With 0 the client wants none.
+    /// The weight of a builder's block, in percent. With 0, the client wants no builder block.
     pub(crate) builder_boost_factor: u64,
     /// The builder with the best bid, from Gloas on.
     pub(crate) winner: Builder,
 }
 
 impl ChainState {
-    /// The RANDAO reveal with its key and message, and the proposer. The slot must be the current one.
+    /// Returns the slot's proposer, and the RANDAO reveal to verify. Fails unless the requested slot is the current one.
     pub(crate) fn randao_claim(
         &self,
         now_ns: i64,
@@ -84,13 +84,13 @@ impl ChainState {
         })
     }
 
-    /// What a beacon node puts into a payload. The builder's payload is the same at all of them.
+    /// Returns the filler content for a beacon node's payload. A builder's payload is the same on every beacon node.
     pub(super) fn filling(&self, node: u8, by_builder: bool) -> Filling {
         Filling { node: if by_builder { 0 } else { node }, kib: self.scenario.payload_kib }
     }
 
-    /// Notes that a beacon node has built a block. `kept` stays until the block comes back signed: of builders until its epoch is over,
-    /// and since Gloas those of the latest slot, whose payloads may be asked for.
+    /// Records that a beacon node has built a block, and stores `kept` for when the block comes back signed. Builders' pre-Gloas blocks are
+    /// stored until after their epoch. Since Gloas, only the latest slot's blocks are stored, so that their payloads can be requested.
     pub(crate) fn note_built(
         &mut self,
         request: &BlockRequest,
@@ -107,14 +107,14 @@ impl ChainState {
         }
     }
 
-    /// The full block of a signed blinded one.
+    /// Reconstructs the full block from a signed blinded block.
     pub(crate) fn unblind(&self, signed: &SignedProposal) -> Result<SignedProposal, Rejection> {
         let root = signed.block_root();
         let built = self.built.get(&root).ok_or(Rejection::UnknownPayload(root))?;
         Ok(built.clone().sign(signed.signature()))
     }
 
-    /// The fee recipient of a builder's block, if a builder makes it.
+    /// Returns the fee recipient if a builder builds the requested block, or `None` if the beacon node builds it.
     fn built_for(&self, proposer: ValidatorIndex, request: &BlockRequest) -> Option<Address> {
         let wanted = self.scenario.builder && request.builder_boost_factor > 0;
         if self.fork_of(request.slot) >= Fork::Gloas {
@@ -124,7 +124,7 @@ impl ChainState {
         registration.filter(|_| wanted).map(|registration| registration.message.fee_recipient)
     }
 
-    /// The payload attestations for the parent, if the parent is of the slot before.
+    /// Returns the pooled payload attestations for the parent block, if the parent is from the previous slot.
     fn waiting_payload_votes(&self, slot: Slot, parent: &Block) -> Vec<PayloadVotes> {
         let before = parent.header.slot;
         if before.0 + 1 != slot.0 || self.fork_of(before) < Fork::Gloas {
@@ -133,7 +133,7 @@ impl ChainState {
         self.payload_pool.aggregates(before, parent.root, &self.schedule.payload_committee(before))
     }
 
-    /// The head, or an earlier block for the scenario's reorg.
+    /// Returns the block to build on in `slot`: the head, or an earlier block if the scenario's reorg is due.
     fn parent_for(&self, head: &Block, slot: Slot) -> Option<&Block> {
         let due = self.scenario.reorg.filter(|reorg| reorg.at <= slot && head.header.slot < reorg.at);
         let last = match due {

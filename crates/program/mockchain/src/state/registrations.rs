@@ -1,4 +1,4 @@
-//! Fee recipients and registrations with builders.
+//! Validates and stores fee recipients and builder registrations.
 
 use bls::Signature;
 use eth::{
@@ -34,7 +34,7 @@ impl ValidatorMessage for SignedValidatorRegistration {
         Ok(vec![Claim { keys: vec![state.key(validator)?], root, signature: self.signature }])
     }
 
-    /// Clients send a registration each epoch. The latest one counts.
+    /// Records the registration. Clients send one each epoch, and the one with the latest timestamp applies.
     fn take(&self, state: &mut ChainState, arrived_ns: i64, signatures: &[Option<Signature>]) -> Taken {
         let validator = state.registering(self)?;
         holding(signatures, 0, Rejection::WrongSignature(validator))?;

@@ -1,6 +1,6 @@
-//! What the owner of a withdrawal address may ask for: `process_withdrawal_request` and `process_consolidation_request`.
+//! The requests that the owner of a withdrawal address can make: `process_withdrawal_request` and `process_consolidation_request`.
 //!
-//! A real chain passes over a request that breaks a rule. This one says why.
+//! A real chain silently ignores an invalid request. This chain returns the reason.
 
 use cluster::FULL_DEPOSIT;
 use eth::{Address, DepositData, Epoch, PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex};
@@ -19,14 +19,14 @@ pub(crate) struct PendingWithdrawal {
     withdrawable_epoch: Epoch,
 }
 
-/// A consolidation in the queue, likewise.
+/// A consolidation in the queue, as the Beacon API shows it.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct PendingConsolidation {
     source_index: ValidatorIndex,
     target_index: ValidatorIndex,
 }
 
-/// The requests that wait.
+/// The queues of pending partial withdrawals and consolidations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
     pub(crate) withdrawals: Vec<PendingWithdrawal>,
@@ -45,7 +45,7 @@ impl ChainState {
         &self.requests
     }
 
-    /// The Gwei that a validator's partial withdrawals wait for.
+    /// Returns the total of a validator's pending partial withdrawals, in Gwei.
     pub(super) fn requested(&self, validator: ValidatorIndex) -> u64 {
         self.requests
             .withdrawals
@@ -79,7 +79,7 @@ impl ChainState {
         Ok(())
     }
 
-    /// One of a validator into itself makes it compound.
+    /// Handles a consolidation request. Consolidating a validator into itself switches it to compounding credentials.
     pub(crate) fn request_consolidation(
         &mut self,
         now_ns: i64,
@@ -113,7 +113,7 @@ impl ChainState {
         Ok(())
     }
 
-    /// Carries out the requests that are due in an epoch that begins.
+    /// Executes the pending requests that are due at the start of `epoch`.
     pub(super) fn grant_requests(&mut self, epoch: Epoch) {
         let mut requests = std::mem::take(&mut self.requests);
         let is_due =

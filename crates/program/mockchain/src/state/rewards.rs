@@ -1,6 +1,6 @@
-//! Rewards and penalties for what the head's branch includes, by the weights of Altair.
+//! Rewards and penalties for the messages on the canonical chain, using Altair's weights.
 //!
-//! The amounts are those of a chain with 35 million ETH on which all others take part. There is no inactivity leak.
+//! The amounts match a chain with 35 million ETH at stake, on which all other validators participate. There is no inactivity leak.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,15 @@ use super::ChainState;
 
 /// `get_base_reward_per_increment`, Gwei for each ETH.
 const BASE_REWARD: i64 = 342;
-/// What a seat in the sync committee gains or loses in a block, Gwei.
+/// The reward or penalty per sync committee position and block, in Gwei.
 const POSITION_REWARD: i64 = 22_830;
-/// What a proposer gets for each attester that it includes, and for each seat, Gwei.
+/// The proposer's reward per included attester, and per included sync committee position, in Gwei.
 const PROPOSER_REWARDS: (i64, i64) = (1319, 3261);
 
-/// What a validator's attestation of an epoch had right, and in time.
+/// Which parts of a validator's attestation in an epoch were correct and timely: source, target and head.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Participation {
-    /// Its effective balance in ETH; 0 if it was not active.
+    /// The validator's effective balance in ETH, or 0 if it was not active.
     pub(crate) increments: u16,
     source: bool,
     target: bool,
@@ -32,7 +32,7 @@ impl Participation {
         Participation { increments, source: true, target: true, head: true }
     }
 
-    /// Gwei for source, target and head. A wrong head costs nothing.
+    /// Returns the rewards for source, target and head in Gwei, negative for a penalty. A wrong head is not penalized.
     pub(crate) fn rewards(self) -> [i64; 3] {
         let part = |weight: i64| BASE_REWARD * i64::from(self.increments) * weight / 64;
         let sign = |is_right: bool| if is_right { 1 } else { -1 };
@@ -40,19 +40,19 @@ impl Participation {
     }
 }
 
-/// Gwei for the attestations and for the sync aggregate in a block.
+/// Returns the proposer's rewards for a block's attestations and for its sync aggregate, in Gwei.
 pub(crate) fn proposer_rewards(block: &Block) -> [i64; 2] {
     let (attester, position) = PROPOSER_REWARDS;
     [attester * block.included.len() as i64, position * block.sync_positions.len() as i64]
 }
 
 impl ChainState {
-    /// The participation in an epoch by validator, once its rewards are paid: at the end of the epoch after it.
+    /// Returns each validator's participation in `epoch`. Available once its rewards are paid, at the end of the following epoch.
     pub(crate) fn participation(&self, epoch: Epoch) -> Option<&[Participation]> {
         self.participation.get(&epoch).map(Vec::as_slice)
     }
 
-    /// Gwei for each member of the sync committee, for all its seats.
+    /// Returns each sync committee member's reward or penalty for a block, summed over its positions, in Gwei.
     pub(crate) fn sync_rewards(&self, block: &Block) -> BTreeMap<ValidatorIndex, i64> {
         let mut rewards = BTreeMap::new();
         if block.root == self.tree.genesis() {
@@ -67,7 +67,8 @@ impl ChainState {
         rewards
     }
 
-    /// Brings the balances from the former head to the new one. A reorg takes back what its blocks paid, but not an epoch's end.
+    /// Updates the balances for the move from `old_head` to the new head. A reorg reverts the orphaned blocks' rewards, but not
+    /// end-of-epoch processing.
     pub(super) fn settle(&mut self, old_head: &Block) {
         let head = self.tree.head();
         let (root, present) = (head.root, self.spec.epoch_of(head.header.slot).0);
@@ -83,7 +84,7 @@ impl ChainState {
         self.pay_blocks(&root, &old_head.root, 1);
     }
 
-    /// Pays or takes back the rewards of the blocks that the branch of `tip` has, and that of `other` lacks.
+    /// Pays (`sign` 1) or reverts (`sign` -1) the rewards of the blocks that are on the branch of `tip` but not on that of `other`.
     fn pay_blocks(&mut self, tip: &Root, other: &Root, sign: i64) {
         let mut payments = Vec::new();
         for block in self.tree.branch(tip, Epoch(0)).take_while(|it| !self.tree.is_on_branch(&it.root, other))

@@ -1,4 +1,4 @@
-//! The blocks that one beacon node has seen so far.
+//! Works out which blocks each mock beacon node has seen, given its delays and faults.
 
 use eth::{Root, Slot};
 
@@ -8,7 +8,7 @@ use super::super::tree::Block;
 use super::ChainState;
 
 impl ChainState {
-    /// When a beacon node sees a block, nanoseconds since genesis; none if it does not lag behind the chain for that block.
+    /// Returns when a beacon node sees a block, in nanoseconds since genesis. `None` if the node sees that block without delay.
     pub(crate) fn seen_ns(&self, node: &BeaconNode, block: &Root) -> Option<i64> {
         let block = self.tree.any_block(block).filter(|_| !node.sees_at_once())?;
         let slot = block.header.slot;
@@ -19,7 +19,7 @@ impl ChainState {
         Some(self.spec.slot_start_ns(slot) + node.seen_ns(slot, imported_ns))
     }
 
-    /// Whether a beacon node ever sees a block. True for a block that nobody knows.
+    /// Whether a beacon node ever sees a block. True for an unknown block.
     pub(crate) fn follows(&self, node: &BeaconNode, block: &Root) -> bool {
         let Some(block) = self.tree.any_block(block) else { return true };
         match (node.behaviour.view, block.other_fork) {
@@ -29,7 +29,7 @@ impl ChainState {
         }
     }
 
-    /// The head at a beacon node. It knows no block of a later slot.
+    /// Returns the head as this beacon node sees it at `now_ns`. The node has seen no block from a later slot.
     pub(crate) fn head_at(&self, node: &BeaconNode, now_ns: i64) -> &Block {
         let is_seen = |block: &&Block| {
             self.follows(node, &block.root)

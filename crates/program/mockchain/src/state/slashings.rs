@@ -1,5 +1,5 @@
-//! Slashings on request. They stand in for what another signer does with a validator's key, so they come without signatures, and blocks do
-//! not carry them.
+//! Slashes validators on request, to simulate another signer misusing a validator's key. These slashings have no signatures, and are not
+//! included in blocks.
 
 use eth::{Slot, ValidatorIndex};
 
@@ -11,7 +11,7 @@ use super::ChainState;
 const PENALTY_QUOTIENT: u64 = 4_096;
 
 impl ChainState {
-    /// Has the next block slash the validator.
+    /// Queues the validator to be slashed when the next block is added.
     pub(crate) fn slash(&mut self, validator: ValidatorIndex, now_ns: i64) -> Result<Event, Rejection> {
         self.key(validator)?;
         let now = self.epoch_at(now_ns);
@@ -26,7 +26,7 @@ impl ChainState {
         Ok(Event::Slashing(validator))
     }
 
-    /// Applies the waiting slashings with a block of this slot.
+    /// Applies the queued slashings when a block is added in `slot`.
     pub(super) fn apply_slashings(&mut self, slot: Slot) {
         for validator in std::mem::take(&mut self.waiting_slashings) {
             let Some(stake) = self.stakes.get_mut(validator.0 as usize) else { continue };

@@ -1,6 +1,6 @@
-//! A validator's way on the chain: the queue of deposits, activation, its balance, and the withdrawal after its exit.
+//! A validator's lifecycle on the chain: the deposit queue, activation, its balance, and the withdrawal after its exit.
 //!
-//! The steps and their order are those of `process_epoch` since Electra. There is no churn, and rewards are not swept.
+//! The steps and their order follow `process_epoch` since Electra. There is no churn limit, and rewards are not swept.
 
 use std::collections::BTreeSet;
 
@@ -19,17 +19,17 @@ pub(super) const COMPOUNDING: u8 = 0x02;
 /// `MAX_EFFECTIVE_BALANCE_ELECTRA`, for validators that compound.
 const COMPOUNDING_MAXIMUM: u64 = 2048 * GWEI_PER_ETH;
 
-/// What the registry has of a validator besides its key and the epochs of its duties. Amounts are in Gwei.
+/// A validator's registry entry, except for its key and its activation and exit epochs. Amounts are in Gwei.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stake {
     pub(crate) credentials: Hash32,
     pub(crate) balance: u64,
     pub(crate) effective: u64,
-    /// The epoch from which on it waits for its activation.
+    /// The epoch from which the validator is eligible for activation.
     pub(crate) eligible: Option<Epoch>,
-    /// What has gone to its withdrawal address.
+    /// The total paid out to the validator's withdrawal address.
     pub(crate) withdrawn: u64,
-    /// The slot of the block that has slashed it.
+    /// The slot of the block that slashed the validator.
     pub(crate) slashed_in: Option<Slot>,
 }
 
@@ -59,7 +59,8 @@ impl Stake {
         (self.balance, self.withdrawn) = (self.balance - gwei, self.withdrawn + gwei);
     }
 
-    /// `process_effective_balance_updates`: it follows the balance when that is a quarter below it, or five quarters above.
+    /// Updates the effective balance if the balance is more than 0.25 ETH below it or 1.25 ETH above it
+    /// (`process_effective_balance_updates`).
     fn update_effective(&mut self) {
         let quarter = GWEI_PER_ETH / 4;
         if self.balance.saturating_add(quarter) < self.effective
@@ -110,15 +111,15 @@ impl ChainState {
         })
     }
 
-    /// The signature of a deposit with its key and message; none if the key is no key.
+    /// Returns a deposit's signature with its key and message. `None` if the public key is invalid.
     pub(crate) fn deposit_claim(&self, deposit: &DepositData) -> Option<Claim> {
         let key = PublicKey::from_bytes(deposit.pubkey.as_bytes()).ok()?;
         let root = signing_root(deposit.message().root(), self.spec.domain(DomainType::Deposit, Epoch(0)));
         Some(Claim { keys: vec![key], root, signature: deposit.signature })
     }
 
-    /// Queues all deposits or none. Each comes with whether its signature is valid, which only a key's first one needs.
-    /// Returns how many of them add to an earlier deposit.
+    /// Queues all deposits or none. Each is paired with whether its signature is valid, which matters only for a key's first deposit.
+    /// Returns the number of top-ups.
     pub(crate) fn deposit(
         &mut self,
         now_ns: i64,
@@ -144,7 +145,7 @@ impl ChainState {
         Ok(top_ups)
     }
 
-    /// Ends an epoch, when the head has passed it.
+    /// Runs the end-of-epoch registry updates once the head has moved past the epoch `ended`.
     pub(super) fn update_registry(&mut self, ended: Epoch) {
         let head = self.tree.head();
         let (finalized, present) = (head.finality.finalized.epoch, self.spec.epoch_of(head.header.slot));
@@ -184,7 +185,7 @@ impl ChainState {
         self.validators.push((deposit.pubkey, key));
     }
 
-    /// The first block of an epoch pays out all who are due and have an address.
+    /// Pays out every exited validator that is withdrawable and has a withdrawal address. Runs with the first block of each epoch.
     fn withdraw(&mut self, epoch: Epoch) {
         let is_due =
             |leaver: &ValidatorIndex| self.withdrawable_epoch(*leaver).is_some_and(|due| due <= epoch);

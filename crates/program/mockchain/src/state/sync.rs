@@ -73,7 +73,7 @@ impl ChainState {
         }
     }
 
-    /// The aggregate of a subcommittee's messages for a block, as far as a beacon node has them.
+    /// Aggregates the subcommittee's messages for `block_root` that this beacon node has received.
     pub(crate) fn contribution(
         &self,
         node: &BeaconNode,

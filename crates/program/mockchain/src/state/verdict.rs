@@ -1,4 +1,4 @@
-//! Counts the duties of the validators that came by a deposit.
+//! Tallies the duties of the validators that were deposited during a rehearsal.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::super::verdict::{Departure, Duty, Miss, Verdict};
 use super::ChainState;
 
 impl ChainState {
-    /// Counts the duties of the slots before this one that are not counted yet.
+    /// Tallies the duties of all slots before `end` that have not been counted yet.
     pub(crate) fn count_duties_until(&mut self, end: Slot) {
         for slot in (self.verdict.counted_until_slot..end.0).map(Slot) {
             let (proposer, block) =
@@ -46,7 +46,7 @@ impl ChainState {
         }
     }
 
-    /// The counted duties, with the present state of the validators.
+    /// Returns the duty tallies together with the validators' current state.
     pub(crate) fn verdict(&self, now_ns: i64) -> Verdict {
         let epoch = self.epoch_at(now_ns);
         let mut verdict = Verdict {
@@ -89,7 +89,7 @@ impl ChainState {
     }
 }
 
-/// The stage of a validator with this status and balance, for which these further deposits wait.
+/// Returns a validator's stage as `phalanx validators` names it, given its status, its balance, and the amounts of its queued deposits.
 fn stage(status: &str, balance: Balance, queued: &[u64]) -> &'static str {
     match status {
         "pending_initialized" if balance.activates_with(&[]) => "activating",

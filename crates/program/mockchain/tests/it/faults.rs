@@ -51,7 +51,7 @@ async fn header_status(driver: &Driver, root: &Value) -> u16 {
     driver.get(&format!("eth/v1/beacon/headers/{}", root.as_str().expect("a root"))).await.0
 }
 
-/// Sends a request, and returns when the beacon node has it and another has answered a later one.
+/// Sends a request, and returns once the beacon node has received it and another beacon node has responded to a later request.
 async fn leave_pending(driver: &Driver, endpoint: &Endpoint, request: impl Future) {
     let arrived = async {
         while endpoint.take_requests().is_empty() {

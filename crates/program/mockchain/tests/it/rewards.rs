@@ -1,4 +1,4 @@
-//! Tests that the reward routes tell what changes the balances.
+//! Tests that the reward routes account for the changes in balances.
 
 use eth::{Preset, Slot};
 use mockchain::{Reorg, Scenario};
@@ -10,7 +10,7 @@ fn number(value: &Value) -> i64 {
     value.as_str().expect("numbers are quoted").parse().expect("a number")
 }
 
-/// What the routes tell for each validator: of all blocks on the head's branch, and of the attestations of the paid epochs.
+/// Returns each validator's total according to the reward routes, over all canonical blocks and the attestations of all paid epochs.
 async fn reported(driver: &Driver) -> Vec<i64> {
     let mut gains = vec![0; driver.validators as usize];
     let mut add = |validator: &Value, gwei: i64| gains[number(validator) as usize] += gwei;

@@ -1,4 +1,4 @@
-//! Requests the block headers that the engine's rules need.
+//! Fetches the block headers that the engine needs to validate a duty's value.
 
 use std::ops::ControlFlow;
 
@@ -11,7 +11,7 @@ use eth::Root;
 use super::ChainClient;
 
 impl ChainClient {
-    /// What the beacon nodes know of a block that a value of this duty attests to or builds on.
+    /// Looks up a block that a value for this duty attests to or builds on, and returns what the beacon nodes know about it.
     pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
         let client = self.retrying_client().noting_source();
         let mut check = BlockCheck::new(duty, block, &self.config.spec);
@@ -32,7 +32,7 @@ impl ChainClient {
     }
 }
 
-/// The header, unless there is no such block or the request fails.
+/// Fetches a block header. Returns `None` if there is no such block or the request fails.
 pub(super) async fn fetch_header(client: &Client, query: HeaderQuery) -> Option<BlockHeader> {
     let summary = match query {
         HeaderQuery::Root(root) => {

@@ -1,4 +1,4 @@
-//! When a beacon node heard of a block and had imported it, and its reorganisations: for the metrics only.
+//! Records metrics for when a beacon node first saw a block, when it imported the block, and its reorgs. Nothing else depends on these.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use eth::{Root, Slot, Spec};
 use serde::Deserialize;
 use telemetry::metrics::BlockMetrics;
 
-/// Events beside heads. A beacon node that does not know a topic sends the others.
+/// The block-related event topics other than heads. A beacon node that does not support one of them still sends the others.
 pub(super) const TOPICS: [&str; 3] = ["block", "block_gossip", "chain_reorg"];
 
-/// A block, as both of its events name it.
+/// The fields that the `block` and `block_gossip` events have in common.
 #[derive(Deserialize)]
 struct Block {
     slot: Slot,
@@ -19,14 +19,14 @@ struct Block {
 
 #[derive(Deserialize)]
 struct Reorganisation {
-    /// Blocks of the old chain that are gone.
+    /// How many blocks of the old chain the reorg dropped.
     depth: Slot,
 }
 
-/// What happened to the latest block at one beacon node.
+/// Tracks the latest block at one beacon node, to measure how long it takes to arrive and be processed.
 pub(super) struct BlockWatch {
     metrics: BlockMetrics,
-    /// The latest block that the beacon node heard of, and when.
+    /// The latest block that the beacon node saw on gossip, and when.
     seen: Option<(Root, Time)>,
 }
 
@@ -35,7 +35,7 @@ impl BlockWatch {
         BlockWatch { metrics, seen: None }
     }
 
-    /// Takes an event with one of [`TOPICS`].
+    /// Updates the metrics for an event with one of [`TOPICS`].
     pub(super) fn note_event(
         &mut self,
         beacon_node: &str,
@@ -59,7 +59,7 @@ impl BlockWatch {
         Ok(())
     }
 
-    /// Takes a new head: the beacon node has processed the block.
+    /// Records the block's processing time, now that the beacon node has announced it as its head.
     pub(super) fn note_head(&mut self, beacon_node: &str, block: Root, now: Time) {
         if let Some((_, seen)) = self.seen.take_if(|(seen, _)| *seen == block) {
             self.metrics.processed(beacon_node, since(seen, now));

@@ -1,5 +1,5 @@
-//! The builders that the cluster's proposers ask for payloads (Gloas). Each builder needs its own authorization, which the
-//! operators sign some slots ahead. A builder whose authorization has too few signatures gets no request.
+//! The builders from which the cluster's proposers request payloads (Gloas). Each builder needs its own authorization, which the operators
+//! sign a few slots ahead. A builder whose authorization has too few signatures is skipped.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,20 +14,20 @@ use tokio::sync::watch;
 
 use super::ChainClient;
 
-/// What the operator and the cluster want of builders.
+/// The builder settings: the local operator's own, and the list that the cluster has agreed on.
 #[derive(Default)]
 pub(crate) struct Builders {
-    /// Whether builders' blocks are switched on, by the operator or by following the peers.
+    /// Whether builder blocks are enabled, either by the operator or by following the peers.
     pub(crate) are_wanted: AtomicBool,
-    /// Whether the operator has left that choice to the peers.
+    /// Whether the operator lets the peers' settings decide if builder blocks are enabled.
     pub(crate) follows_peers: bool,
     /// The weight of a bid relative to the beacon node's own payload, in percent, if the operator has chosen one.
     pub(crate) chosen_boost: Option<u64>,
-    /// The least that a bid has to pay, Gwei.
+    /// The minimum acceptable bid, in Gwei.
     pub(crate) min_bid: u64,
-    /// The builders that the operator's settings name.
+    /// The builders in the operator's local settings.
     pub(crate) own: Vec<Builder>,
-    /// The list on which the operators have agreed.
+    /// The builder list that the operators have agreed on.
     pub(crate) list: watch::Sender<BuilderList>,
 }
 
@@ -36,19 +36,21 @@ impl Builders {
         self.are_wanted.load(Ordering::Relaxed)
     }
 
-    /// The cluster's present list.
+    /// Returns the cluster's current builder list.
     pub(crate) fn list(&self) -> BuilderList {
         self.list.borrow().clone()
     }
 
-    /// The builders that get a request directly.
+    /// Returns the builders to request bids from directly: the cluster's list merged with the operator's own.
     pub(crate) fn direct(&self) -> Vec<Builder> {
         self.list.borrow().with_own(&self.own)
     }
 
-    /// The weight of a bid in percent. Before Gloas bids come from relays that the operator has chosen, and by default any of
-    /// them wins. From Gloas on everybody may bid, so by default a bid has to pay more than the local payload. So it has at
-    /// a node that merely follows its peers, whose operator has never asked for less.
+    /// Returns the weight of a builder's bid relative to the local payload, in percent.
+    ///
+    /// Before Gloas, bids come from relays that the operator chose, so by default any bid wins. From Gloas on anyone may bid, so by default
+    /// a bid must pay more than the local payload. The stricter default also applies to a node that merely follows its peers, since its
+    /// operator never opted for lower bids.
     pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
         let are_listed = fork >= Fork::Gloas && !self.list.borrow().builders.is_empty();
         if !self.are_wanted() && !are_listed {
@@ -60,9 +62,9 @@ impl Builders {
 }
 
 impl ChainClient {
-    /// The builder authorizations to sign for an epoch's proposals in the slots that have not begun. None before Gloas.
+    /// Returns the builder authorizations to sign for the epoch's proposals in future slots. Empty before Gloas.
     ///
-    /// A node whose operator weighs bids with 0 signs too, because the other leaders need its signature.
+    /// A node signs them even if its boost factor is 0, because the other leaders need its signature.
     pub(crate) fn wanted_builder_requests(
         &self,
         resolved: &EpochDuties,
@@ -83,7 +85,7 @@ impl ChainClient {
         requests
     }
 
-    /// Keeps signed authorizations until their slot, and announces the proposers to the builders.
+    /// Stores signed authorizations until their slot, and announces the proposers to the builders.
     pub(super) async fn submit_builder_requests(
         &self,
         fork: Fork,
@@ -109,21 +111,22 @@ impl ChainClient {
         }
     }
 
-    /// Keeps also the authorizations for builders that this node does not ask, because its peers may get a new list a moment earlier.
+    /// Stores signed authorizations, even those for builders that this node does not use. Its peers may adopt a new builder list slightly
+    /// earlier.
     fn keep_builder_requests(&self, requests: &[SignedBuilderRequestAuth]) {
         let store = self.config.builder_requests.clone();
         store.add(requests, self.current_slot());
         tokio::task::spawn_blocking(move || store.save());
     }
 
-    /// The names of the builders for which the cluster has not signed a request in this slot.
+    /// Returns the names of the builders for which the cluster has no signed authorization for this slot.
     pub(super) fn unsigned_builders(&self, slot: Slot) -> Vec<String> {
         let mut requested = self.config.builders.direct();
         requested.retain(|builder| self.config.builder_requests.get(slot, &builder.data).is_none());
         requested.iter().map(Builder::name).collect()
     }
 
-    /// Which payloads the beacon node may take from builders for the slot's block.
+    /// Returns the builder configuration for the slot's block request, which determines the bids that the beacon node may accept.
     pub(super) fn builder_config(&self, slot: Slot, builder_boost_factor: u64) -> BuilderConfig {
         let min_bid = self.config.builders.min_bid;
         let mut config = BuilderConfig { min_bid, builder_boost_factor, ..BuilderConfig::default() };
@@ -154,7 +157,7 @@ impl ChainClient {
     }
 }
 
-/// None for an address that is too long for the Beacon API.
+/// Returns the builder's URL as bytes, or `None` if it is too long for the Beacon API.
 fn url(builder: &Builder) -> Option<eth::collection::ByteList<{ eth::BUILDER_URL_MAX }>> {
     builder.url.clone().into_bytes().try_into().ok()
 }

@@ -1,11 +1,12 @@
-//! Finds blocks, attestations and sync committee messages on the chain that this node has not published itself.
+//! Finds the cluster's blocks, attestations and sync committee messages that are on chain although this node did not publish them.
 //!
-//! Peers may complete a duty without this node: their partial signatures came here too late or not at all, or the local beacon node
-//! accepted nothing. Such a duty is not missed. Before the engine reports the duty, it gets the same input as if this node had
-//! published it.
+//! Peers may complete a duty without this node, because their partial signatures arrived here late or not at all, or because the local
+//! beacon node accepted nothing. Such a duty is not missed. So before the engine reports the duty's outcome, it gets the same input as if
+//! this node had published it.
 //!
-//! For a block before Gloas this is the usual way, because the node that holds its payload publishes it. The head event shows that
-//! block at once. If no event does, its header is requested in the last sixth of the slot; the engine reports the duty when the slot ends.
+//! This is the usual case for a block before Gloas, because the node that holds the payload publishes the block. The head event reveals
+//! that block immediately. Without such an event, its header is requested in the last sixth of the slot. The engine reports the duty when
+//! the slot ends.
 
 use std::collections::BTreeSet;
 
@@ -18,11 +19,13 @@ use tokio::sync::mpsc;
 
 use super::ChainClient;
 
-/// A block on which the cluster has not decided is a finding for a day, so that the operator does not miss it.
+/// How long a finding is shown for a validator's block that the cluster did not agree on. It lasts a day, so that the operator does not
+/// miss it.
 const FOREIGN_BLOCK_SHOWN_MS: i64 = 86_400_000;
 
 impl ChainClient {
-    /// The input for the engine if the head is the decided block of an open proposal. From Gloas on this node publishes it too.
+    /// Returns a `Published` input for the engine if the new head is the decided block of a pending proposal. Applies only before Gloas,
+    /// because from then on this node publishes the block too.
     pub(crate) fn proposal_in(&self, head: &Head, open: impl FnOnce() -> Vec<OpenDuty>) -> Option<Input> {
         let spec = &self.config.spec;
         if spec.fork_at(spec.epoch_of(head.slot)) >= Fork::Gloas
@@ -34,7 +37,8 @@ impl ChainClient {
         Some(self.published_by_peer(proposal, head.root))
     }
 
-    /// The input for a decided block that a beacon node has. The block is watched from now on, because it may still be orphaned.
+    /// Returns the `Published` input for a decided block that a beacon node already has. Also starts watching the block, because it may
+    /// still be orphaned.
     fn published_by_peer(&self, OpenDuty { duty, keys, .. }: OpenDuty, block: Root) -> Input {
         self.await_block(duty, block);
         Input::Published {
@@ -44,7 +48,7 @@ impl ChainClient {
         }
     }
 
-    /// Searches the slot's block for the open duties, and gives the engine those that it finds.
+    /// Searches the slot's block for the pending duties, and reports those that it finds to the engine as published.
     pub(crate) async fn search_block(self, slot: Slot, mut open: Vec<OpenDuty>, inputs: mpsc::Sender<Input>) {
         // By its root a block is found even if it came too late to become the head, and at any of the beacon nodes.
         if let Some(position) = open.iter().position(|open| open.duty == Duty::new(slot, DutyKind::Proposer))
@@ -66,7 +70,7 @@ impl ChainClient {
         }
     }
 
-    /// The open duties that this slot's block shows to be done. The block is read only if it can show one.
+    /// Returns the pending duties that this slot's block shows to be complete. The block is fetched only if it could contain one of them.
     pub(super) async fn find_done_duties(
         &self,
         slot: Slot,
@@ -100,8 +104,8 @@ impl ChainClient {
         Ok(done)
     }
 
-    /// Whether the slot's block counts as the cluster's proposal: any block of the validator does, unless this node knows that
-    /// another was decided. It is then watched like one that this node has published, because it may still be orphaned.
+    /// Returns whether the validator's block in this slot counts as the cluster's proposal. It does unless this node knows that a different
+    /// block was decided. The block is then watched like one that this node published, because it may still be orphaned.
     async fn adopt_block(&self, duty: Duty, decided: Option<Root>) -> bool {
         let slot = duty.slot;
         let Ok(Some(block)) = self.config.client.block_if_shown(slot).await else {

@@ -14,17 +14,17 @@ use tokio::time::{Instant, timeout_at};
 use super::ChainClient;
 use super::open_epochs::{DutiesResponse, DutyRequests, KnownDuties};
 
-/// Unknown duties of an epoch cause a warning from this many slots before that epoch.
+/// A failure to fetch an epoch's duties is logged as a warning once the epoch is at most this many slots away.
 const SOON_SLOTS: u64 = 2;
 
-/// How long an answer waits for those about the other kinds of duties, so that the engine usually gets all at once.
+/// How long one duties response waits for the responses for the other kinds of duty, so that the engine usually gets them all at once.
 const GRACE: Duration = Duration::from_millis(250);
 
 type Indices = BTreeMap<ValidatorIndex, GroupKey>;
 
 impl ChainClient {
-    /// Fetches the duties of an epoch, and tells the engine all that is known whenever requests have ended. The engine asks again for
-    /// what is lacking.
+    /// Fetches an epoch's duties, and sends the engine everything known so far whenever requests complete. The engine requests any missing
+    /// duties again.
     pub(crate) async fn resolve(self, epoch: Epoch, inputs: mpsc::Sender<Input>) {
         let requests = self.begin_requests(epoch);
         if requests.kinds.is_empty() {
@@ -75,7 +75,7 @@ impl ChainClient {
         known
     }
 
-    /// The block that fixes the epoch's attesters, if the head names it.
+    /// Returns the dependent root of the epoch's attester duties, if the head event contained it.
     fn dependent_root(&self, epoch: Epoch) -> Option<Root> {
         let head = (*self.state.head.lock())?;
         let root = match epoch.0.checked_sub(self.config.spec.epoch_of(head.slot).0)? {
@@ -86,7 +86,8 @@ impl ChainClient {
         if root.is_zero() { None } else { Some(root) }
     }
 
-    /// The cluster's validators. A repeated request does not refresh them, because that is the heaviest query of all.
+    /// Returns the cluster's validators by index. A retry reuses the known indices instead of refreshing them, because that is the heaviest
+    /// query of all.
     async fn indices_for(&self, requests: &DutyRequests) -> Option<Indices> {
         let known = self.known_indices();
         if requests.is_repeated && !known.is_empty() {
@@ -109,7 +110,8 @@ impl ChainClient {
         indices
     }
 
-    /// Reports lacking duties of the current epoch only after a slot of it, because a further request may succeed.
+    /// Updates the status with whether the current epoch's duties are missing. They are reported only after a slot has passed, because a
+    /// retry may succeed.
     fn show_lacking_duties(&self) {
         let spec = &self.config.spec;
         let slot = self.current_slot();
@@ -119,14 +121,14 @@ impl ChainClient {
         self.config.status.update(|state| state.are_duties_unknown = are_unknown);
     }
 
-    /// Whether the epoch runs or is about to. Earlier, a beacon node may legitimately not know all duties of the epoch, for example
-    /// those of a fork that begins with it.
+    /// Whether the epoch has started or is about to. Before then, a beacon node may legitimately not know all of its duties, such as those
+    /// of a fork that activates in that epoch.
     fn is_soon(&self, epoch: Epoch) -> bool {
         let soon = Slot(self.current_slot().0.saturating_add(SOON_SLOTS));
         self.config.spec.epoch_of(soon) >= epoch
     }
 
-    /// Requests one kind of duties. The answer is of use until the epoch ends.
+    /// Requests one kind of duty, and retries until the epoch ends.
     async fn request_duties(
         &self,
         requests: &DutyRequests,
@@ -152,8 +154,8 @@ impl ChainClient {
         if let Ok(first) = &response
             && self.note_whether_newly_empty(kind, first)
         {
-            // A wrongly empty list would cost the duties of a whole epoch. So the first empty answer, after a start or after answers
-            // with duties, has to be confirmed.
+            // A spurious empty list would cost a whole epoch's duties. So confirm the first empty response after startup, or after a
+            // response with duties.
             response = send().await;
             if let Ok(second) = &response {
                 self.note_whether_newly_empty(kind, second);
@@ -174,7 +176,7 @@ impl ChainClient {
         (kind, response.ok())
     }
 
-    /// Notes whether an answer has any duty. True if it has none, unless the previous answer of its kind had none either.
+    /// Records whether a duties response is empty. Returns true if it is, unless the previous response for this kind of duty was empty too.
     fn note_whether_newly_empty(&self, kind: DutyKind, response: &DutiesResponse) -> bool {
         let mut without_duties = self.state.kinds_without_duties.lock();
         if response.is_empty() {
@@ -184,7 +186,7 @@ impl ChainClient {
         false
     }
 
-    /// Subscribes the beacon nodes for the duties whose answers have just come.
+    /// Subscribes the beacon nodes to the subnets for the duties that were just fetched.
     fn subscribe_duties(&self, duties: &EpochDuties, ended: &[DutyKind]) {
         let is_new = |kind| ended.contains(&kind) && !duties.unknown.contains(&kind);
         if is_new(DutyKind::Proposer) {
@@ -197,7 +199,8 @@ impl ChainClient {
         }
     }
 
-    /// The index decides which validator a duty is for, whatever key the beacon node writes next to it.
+    /// Converts the beacon nodes' responses to the engine's `EpochDuties`. Each duty's validator is identified by its index, ignoring the
+    /// public key that the beacon node sent with it.
     fn duties_of(&self, epoch: Epoch, known: KnownDuties, indices: &Indices) -> EpochDuties {
         let spec = &self.config.spec;
         let attesting = |mut duty: AttesterDuty| {

@@ -1,12 +1,12 @@
-//! Polls one beacon node, and carries out what the engine concludes of all: their order, the node's readiness, and the log.
+//! Polls each beacon node's status, and applies the engine's assessment of all of them to their ranking, the node's readiness and the log.
 //!
 //! | request | when |
 //! |---|---|
 //! | sync status | each slot, and at least every six seconds |
 //! | peer count | once an epoch, every four slots while the endpoint is behind, and with each sync status while it is zero |
-//! | client names and version | at the start, after a reconnect, and every 16 epochs; each epoch while the answer lacks a name |
+//! | client names and version | at startup, after a reconnect, and every 16 epochs; each epoch while a name is missing from the response |
 //!
-//! With slots below twelve seconds the last two take longer than an epoch, see [`slow_intervals`].
+//! With slots shorter than twelve seconds, the per-epoch requests are less frequent. See [`slow_intervals`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,19 +25,19 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{ChainClient, id};
 
-/// The longest pause between two requests for the sync status.
+/// The maximum interval between sync status requests.
 const BETWEEN_POLLS: Duration = Duration::from_secs(6);
 
 /// Epochs between two requests for the names of a beacon node's clients. An execution client can change without a reconnect.
 const BETWEEN_NAMES_EPOCHS: u32 = 16;
 
-/// Slots between two peer counts of a beacon node that is behind. Having no peers may be the reason.
+/// The number of slots between peer count requests to a beacon node that is behind, since a lack of peers may be the cause.
 const BETWEEN_PEERS_BEHIND_SLOTS: u32 = 4;
 
-/// The pause between two log lines about a beacon node that stays in trouble.
+/// The interval between log reminders about a beacon node that remains unhealthy.
 const BETWEEN_REMINDERS: Duration = Duration::from_secs(600);
 
-/// A time in which a beacon node is not healthy.
+/// An ongoing period during which a beacon node is unhealthy.
 #[derive(Clone, Copy)]
 struct Outage {
     since: Instant,
@@ -45,15 +45,15 @@ struct Outage {
     logged_at: Instant,
 }
 
-/// What is known of the endpoints, by their positions.
+/// The known health of each beacon node, keyed by endpoint position.
 #[derive(Default)]
 pub(super) struct Findings {
-    /// The latest sync status of those that are polled; `None` if the request has failed.
+    /// The latest sync status of each polled endpoint, or `None` if the request failed.
     statuses: BTreeMap<usize, Option<Syncing>>,
-    /// Those whose latest status is optimistic, although the one before was not. Under Gloas, Grandine is optimistic for a moment of each
-    /// slot, so one such response changes no verdict.
+    /// The endpoints whose latest status is optimistic although the previous one was not. Under Gloas, Grandine is briefly optimistic in
+    /// every slot, so a single such response does not count as unsynced.
     briefly_optimistic: BTreeSet<usize>,
-    /// For those that are synced, the slot since which their polls have said so.
+    /// For each synced endpoint, the slot since which its polls have reported it as synced.
     synced_since: BTreeMap<usize, Slot>,
     peers: BTreeMap<usize, u64>,
     outages: BTreeMap<usize, Outage>,
@@ -61,7 +61,7 @@ pub(super) struct Findings {
 }
 
 impl Findings {
-    /// Takes the result of a poll in this slot.
+    /// Records the result of a sync status poll made in `slot`.
     pub(super) fn note_status(&mut self, position: usize, status: Option<Syncing>, slot: Slot) {
         let was_verified =
             matches!(self.statuses.get(&position), Some(Some(previous)) if !previous.is_optimistic);
@@ -96,7 +96,8 @@ impl Findings {
         if is_behind { Some(own.slots_behind) } else { None }
     }
 
-    /// The state of the first of these endpoints that answers. `None` while that may be one whose first poll has not ended.
+    /// Returns the state of the first responsive endpoint in `positions`. Returns `None` if none has responded and some first poll is still
+    /// pending.
     fn best(&self, positions: &[usize]) -> Option<BeaconNode> {
         let responding = positions.iter().find_map(|at| Some((*at, self.statuses.get(at)?.as_ref()?)));
         let Some((position, status)) = responding else {
@@ -156,7 +157,8 @@ impl ChainClient {
         }
     }
 
-    /// Requests what seldom changes, whenever it is due and the endpoint has just answered.
+    /// Polls the endpoint's peer count and client names, which rarely change. Each is requested when due, right after a successful sync
+    /// status poll.
     async fn poll_peers_and_clients(
         &self,
         position: usize,
@@ -176,7 +178,7 @@ impl ChainClient {
         let mut is_logged = false;
         loop {
             responded.notified().await;
-            // The first connection may come before or after the first request for the names, and is no news.
+            // The first connection may come before or after the first request for the names, and does not count as a reconnect.
             let opened = self.state.subscriptions.borrow().connections(position).max(1);
             let is_reconnected = opened != connections;
             connections = opened;
@@ -221,7 +223,7 @@ impl ChainClient {
         event_log::log_beacon_node_connected(&self.config.client.endpoints()[position], client, is_synced);
     }
 
-    /// Drops what was polled of a spare that is no longer needed.
+    /// Discards the polled state of a spare beacon node that is no longer needed.
     pub(super) fn forget_endpoint(&self, position: usize) {
         self.config.status.note_degradation(Degradation::Events(position), None);
         self.update_findings(|findings| {
@@ -231,7 +233,7 @@ impl ChainClient {
         });
     }
 
-    /// The slot of the endpoint's head in its latest sync status, if that says that it is synced.
+    /// Returns the head slot from the endpoint's latest sync status, if the endpoint reported that it is synced.
     pub(super) fn synced_head(&self, position: usize) -> Option<Slot> {
         let findings = self.state.endpoints.lock();
         let status = findings.statuses.get(&position)?.as_ref()?;
@@ -249,7 +251,7 @@ impl ChainClient {
         positions
     }
 
-    /// Changes the findings, and shows the best endpoint in the node's readiness and metrics.
+    /// Applies `change` to the endpoints' health records, then updates the node's readiness and metrics from the best endpoint.
     fn update_findings(&self, change: impl FnOnce(&mut Findings)) {
         let client = &self.config.client;
         let in_use: Vec<usize> = client.positions().into_iter().filter(|at| !client.is_idle(*at)).collect();
@@ -266,7 +268,7 @@ impl ChainClient {
         });
     }
 
-    /// Has the beacon nodes asked in this order from now on.
+    /// Sets the order in which the beacon nodes are queried from now on.
     pub(crate) fn rank(&self, ranking: &Ranking) {
         let positions = |ids: &[BeaconNodeId]| ids.iter().map(|id| usize::from(id.0)).collect();
         self.config.client.rank(beacon::client::Ranking {
@@ -278,12 +280,12 @@ impl ChainClient {
         self.update_findings(|_| {});
     }
 
-    /// Takes the engine's review of the beacon nodes.
+    /// Stores the engine's latest assessment of the beacon nodes.
     pub(crate) fn note_overview(&self, overview: &Arc<Overview>) {
         self.update_findings(|findings| findings.overview = Arc::clone(overview));
     }
 
-    /// Logs the new condition of a beacon node, with what the client has seen go wrong there.
+    /// Records and logs a beacon node's new condition, along with the problem that requests to it have run into.
     pub(crate) fn note_condition(&self, source: BeaconNodeId, condition: Condition) {
         let client = &self.config.client;
         let position = usize::from(source.0);
@@ -326,13 +328,13 @@ impl ChainClient {
     }
 }
 
-/// The pauses between peer counts, and between requests for a missing name. With short slots the sync status and the attestation data
-/// take two requests a slot, and these add at most one an epoch.
+/// Returns the interval between peer count requests, and the interval between requests for a missing client name. Both are longer with
+/// short slots, where sync status and attestation data already take two requests per slot. These then add at most one request per epoch.
 fn slow_intervals(slot: Duration, epoch: Duration) -> (Duration, Duration) {
     if slot < 2 * BETWEEN_POLLS { (2 * epoch, 4 * epoch) } else { (epoch, epoch) }
 }
 
-/// The clients that a beacon node has named: by their names, or else by their codes.
+/// Identifies a beacon node's consensus and execution clients by the names that it reported, or else by their codes.
 fn clients_of(names: &ClientNames) -> Clients {
     let code = |layer, client: &ClientName| {
         let by_letters = || ClientCode::new(client.code.as_ref()?.as_bytes().try_into().ok()?);

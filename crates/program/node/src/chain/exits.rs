@@ -1,7 +1,8 @@
-//! Keeps complete exits on disk, and offers them to the beacon nodes until the chain shows them. The chain may refuse an exit for weeks,
-//! and a beacon node that has taken one may lose it.
+//! Stores fully signed exits on disk, and resubmits them to the beacon nodes until they are on chain. The chain may reject an exit for
+//! weeks, and a beacon node that accepted one may lose it.
 //!
-//! Every exit takes this way, whether it was suggested or signed by hand. [`ChainClient::is_wanted`] guards the disk and the beacon nodes.
+//! Every exit goes through this module, whether it was suggested or signed manually. [`ChainClient::is_wanted`] is checked before an exit
+//! is stored or submitted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,13 +16,13 @@ use tokio::task::spawn_blocking;
 
 use super::ChainClient;
 
-/// The shortest pause before an exit goes to a busy beacon node once more. The next try after that is an epoch away.
+/// The minimum delay before an exit is resubmitted to a busy beacon node. The next attempt after that comes an epoch later.
 const BUSY_DELAY: Duration = Duration::from_millis(250);
 
 type Exits = Vec<(GroupKey, SignedVoluntaryExit)>;
 
 impl ChainClient {
-    /// Offers the stored exits once an epoch, until the task is aborted.
+    /// Resubmits the stored exits once per epoch, until the task is aborted.
     pub(crate) async fn watch_exits(self) {
         loop {
             self.offer_stored_exits().await;
@@ -29,19 +30,20 @@ impl ChainClient {
         }
     }
 
-    /// Has complete exits published. Returns when they are stored.
+    /// Queues fully signed exits for publication. Returns once they are stored.
     pub(crate) async fn publish_exits(&self, exits: Exits) {
         self.store_exits(exits).await;
         self.state.new_exits.notify_one();
     }
 
-    /// Stores one exit and submits it at once. Returns whether a beacon node has taken it.
+    /// Stores one exit and submits it immediately. Returns whether a beacon node accepted it.
     pub(super) async fn publish_exit(&self, key: GroupKey, exit: SignedVoluntaryExit) -> bool {
         self.store_exits(vec![(key, exit)]).await;
         self.submit_exit(key, &exit).await
     }
 
-    /// Whether the operator has not dropped the exit. Peers send their signatures again after each restart, and would complete it anew.
+    /// Returns false if the operator has dropped the exit. Peers resend their signatures after each restart, which would otherwise complete
+    /// the exit again.
     async fn is_wanted(&self, key: GroupKey, exit: &SignedVoluntaryExit) -> bool {
         let store = self.config.complete_exits.clone();
         let epoch = exit.message.epoch;
@@ -52,7 +54,7 @@ impl ChainClient {
         is_wanted
     }
 
-    /// The only place at which an exit leaves for a beacon node. Returns whether one has taken it.
+    /// Submits an exit, and returns whether a beacon node accepted it. No other code sends exits to a beacon node.
     async fn submit_exit(&self, key: GroupKey, exit: &SignedVoluntaryExit) -> bool {
         if !self.is_wanted(key, exit).await {
             return false;
@@ -75,7 +77,8 @@ impl ChainClient {
         outcome == Outcome::Published
     }
 
-    /// Returns when the wanted exits are stored. A failing disk must not block them, so they are offered from memory meanwhile.
+    /// Stores the exits that the operator has not dropped, and retries until that succeeds. A failing disk must not block the exits, so
+    /// they are submitted from memory in the meantime.
     async fn store_exits(&self, complete: Exits) {
         let mut exits = Vec::new();
         for (key, exit) in complete {
@@ -99,7 +102,8 @@ impl ChainClient {
         }
     }
 
-    /// The files are read each time, because the operator may drop an exit.
+    /// Submits the stored exits, and deletes those whose validators have exited. The files are reread each time, because the operator may
+    /// drop an exit.
     pub(super) async fn offer_stored_exits(&self) {
         let store = self.config.complete_exits.clone();
         let Ok((exits, store)) = spawn_blocking(move || (store.by_validator(), store)).await else { return };
@@ -115,7 +119,7 @@ impl ChainClient {
         .await;
     }
 
-    /// Submits the exits that the chain can take and does not show. Returns those whose validators have exited.
+    /// Submits the exits that the chain can accept and has not included yet. Returns those whose validators have exited.
     async fn offer_exits(&self, exits: Exits) -> Exits {
         use ValidatorStatus::{
             ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,
@@ -141,7 +145,7 @@ impl ChainClient {
         exited
     }
 
-    /// Tells the operator what became of a complete exit, whenever that changes.
+    /// Records the outcome for a fully signed exit, and logs it whenever it changes.
     fn note_exit(&self, key: GroupKey, exit: &SignedVoluntaryExit, outcome: Outcome, why: &str) {
         if self.config.status.update(|state| state.exits.set_outcome(key, outcome)) == Some(outcome) {
             return;
@@ -180,7 +184,8 @@ impl ChainClient {
     }
 }
 
-/// The shortest pause that a busy beacon node, or a gateway before it, asks for. `None` if none has turned the request away as busy.
+/// Returns the shortest retry delay requested by a busy beacon node, or by a gateway in front of it. `None` if none rejected the request as
+/// busy.
 fn delay_if_busy(error: &beacon::Error, slot_duration: Duration) -> Option<Duration> {
     let beacon::Error::Failed { failures, .. } = error else { return None };
     let problems = failures.iter().map(|failure| &failure.problem);

@@ -1,4 +1,4 @@
-//! Fetches from the beacon nodes the value that this node would propose. The engine decides whether the answer counts.
+//! Fetches the value that this node would propose for a duty from the beacon nodes. The engine decides whether to use the response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -105,13 +105,14 @@ impl ChainClient {
 
     fn client_of(&self, source: Option<BeaconNodeId>) -> Client {
         match source {
-            // The engine may wait for this beacon node before it takes another's answer, so it has to hear of a failure in time.
+            // No retries: the engine may be waiting for this beacon node before it uses another's response, so it must learn of a failure
+            // promptly.
             Some(source) => self.config.client.at(source.0.into()),
             None => self.retrying_client(),
         }
     }
 
-    /// Warns once of a duty that no beacon node serves.
+    /// Logs a failed fetch. It warns only once per duty, when no beacon node has served that duty.
     fn log_failure(&self, duty: Duty, source: Option<BeaconNodeId>, error: &dyn std::fmt::Display) {
         let ChainConfig { client, spec, clock, .. } = &*self.config;
         let due_ns = spec.slot_start_ns(duty.slot).saturating_add(spec.payload_attestation_due_ns());
@@ -132,7 +133,8 @@ impl ChainClient {
         }
     }
 
-    /// A request to one of several beacon nodes gets more time, so that a slow one still counts when their checkpoints are compared.
+    /// Fetches the slot's attestation data. A request aimed at one of several beacon nodes gets a longer timeout, so that a slow node still
+    /// counts when their checkpoints are compared.
     async fn fetch_attestation_data(
         &self,
         client: &Client,
@@ -166,7 +168,7 @@ impl ChainClient {
         }
     }
 
-    /// Shows the block in the metrics, unless another beacon node has built a better one for the duty.
+    /// Records the block in the metrics, unless another beacon node has built a better one for the duty.
     fn record_block_metrics(&self, duty: Duty, key: GroupKey, produced: &ProducedBlock, info: &FetchInfo) {
         let pays_gwei = info.payload_gwei.unwrap_or(0).saturating_add(info.consensus_gwei.unwrap_or(0));
         if !self.state.fetches.lock().note_block_value(duty, pays_gwei) {
@@ -198,7 +200,7 @@ impl ChainClient {
         Ok(Content::Aggregator(Arc::new(set)))
     }
 
-    /// Fetches the wanted contributions, each pair of subcommittee and block once.
+    /// Fetches the wanted contributions, with one request per distinct pair of subcommittee and block.
     async fn fetch_contributions(
         &self,
         client: &Client,
@@ -224,7 +226,7 @@ impl ChainClient {
     }
 }
 
-/// A value in Gwei; none if it is too large to be true.
+/// Converts wei to Gwei. Returns `None` if the value is implausibly large.
 fn gwei(wei: Option<u128>) -> Option<u64> {
     u64::try_from(wei? / WEI_IN_GWEI).ok()
 }

@@ -1,4 +1,5 @@
-//! Sums up the requests for one duty's value, so that the log and the metrics have each duty once, however many beacon nodes are asked.
+//! Combines the results of all requests for one duty's value, so that each duty appears once in the log and the metrics, however many
+//! beacon nodes are queried.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +8,15 @@ use duty::{BeaconNodeId, Duty};
 /// How many duties are remembered. Each kind has at most one in a slot, and requests end within an epoch.
 const KEPT_DUTIES: usize = 256;
 
-/// How the requests for the values of the latest duties have ended.
+/// The outcomes of the requests for recent duties' values, kept so that each duty is logged and measured only once.
 #[derive(Default)]
 pub(super) struct FetchLog(BTreeMap<Duty, Fetches>);
 
 #[derive(Default)]
 struct Fetches {
-    /// The latest error of each beacon node that was named.
+    /// The latest error from each beacon node. The key `None` is for a request that was not aimed at a specific node.
     errors: BTreeMap<Option<BeaconNodeId>, String>,
-    /// Whether a named beacon node has served the duty, or the log has said that none does.
+    /// Whether a specifically queried beacon node has served the duty, or the failure of all of them has already been logged.
     is_settled: bool,
     /// What the best block pays, in Gwei.
     best_gwei: Option<u64>,
@@ -29,13 +30,13 @@ impl FetchLog {
         self.0.entry(duty).or_default()
     }
 
-    /// Takes the value of a beacon node that was named.
+    /// Records that a specifically queried beacon node has served the duty.
     pub(super) fn note_served(&mut self, duty: Duty) {
         self.fetches_of(duty).is_settled = true;
     }
 
-    /// Takes an error. Returns all errors once: when every beacon node `in_use` has failed and none has served the duty. A request
-    /// without a `source` has been to all that it could go to.
+    /// Records an error. Returns all the errors once per duty, when every beacon node in `in_use` has failed and none has served it. A
+    /// request without a `source` has already tried every available beacon node.
     pub(super) fn note_failed(
         &mut self,
         duty: Duty,
@@ -53,7 +54,7 @@ impl FetchLog {
         Some(errors.values().cloned().collect::<Vec<_>>().join(" | "))
     }
 
-    /// Takes what a block pays. True if no earlier block of the duty has paid as much.
+    /// Records a block's value. Returns true if it is higher than that of every earlier block for the duty.
     pub(super) fn note_block_value(&mut self, duty: Duty, gwei: u64) -> bool {
         let best = &mut self.fetches_of(duty).best_gwei;
         let is_best = *best < Some(gwei);

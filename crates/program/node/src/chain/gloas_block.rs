@@ -1,4 +1,5 @@
-//! Requests a block from Gloas on, in such a way that no builder can cost the block, and looks up its parent's payload.
+//! Requests Gloas blocks with a fallback, so that a faulty builder cannot cause a missed proposal. Also looks up the parent block's
+//! payload.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -13,13 +14,14 @@ use futures::future::maybe_done;
 
 use super::ChainClient;
 
-/// How long a beacon node may wait for the builders that it asks directly.
+/// How long a beacon node may wait for the builders that it queries directly.
 const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a block that is ready waits for the answer about its parent.
+/// How long a finished block waits for the lookup of its parent's payload.
 const PARENT_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// How long after the second request's block the first one is still awaited. A block that both share comes at nearly the same time.
+/// How long to keep waiting for the request with builders after the fallback request has returned a block. If both return the same block,
+/// they finish at nearly the same time.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether the beacon node has considered the builders' bids for a block.
@@ -27,15 +29,15 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) enum Bids {
     Considered,
     Lost,
-    /// The request that names the builders has not been answered yet.
+    /// The block request that lists the builders has not received a response yet.
     Unknown,
 }
 
 impl ChainClient {
-    /// Awaits a block, and returns it with the hash of the payload to which its parent has committed. A block shows on which payload
-    /// it builds, but not whether that is its parent's.
+    /// Awaits a block, and returns it with the hash of the payload that its parent committed to. A block shows which payload it builds on,
+    /// but not whether that is its parent's payload.
     ///
-    /// The parent is nearly always the head, so the head's block is requested meanwhile.
+    /// The parent is nearly always the head, so the head block is fetched concurrently.
     pub(super) async fn with_parents_payload(
         &self,
         client: &Client,
@@ -64,8 +66,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns the hash of the head's payload. The engine hears of it at once, because it may have to judge a leader's block before this
-    /// node's own is built.
+    /// Returns the hash of the head's payload. Also sends it to the engine immediately, because the engine may have to validate a leader's
+    /// block before this node's own is built.
     async fn look_up_head_payload(&self, client: &Client, slot: Slot, head: Root) -> Option<Hash32> {
         let hash = committed_payload(client, head).await?;
         if let Some(inputs) = &self.early_inputs {
@@ -83,7 +85,7 @@ impl ChainClient {
         announced.values().filter(|(block, _)| *block == head).map(|(_, has_payload)| *has_payload).max()
     }
 
-    /// Requests a block with the bids of this node's builders, and shows in the status if the block lacks them.
+    /// Requests a block with bids from this node's builders, and notes in the status if their bids were not considered.
     pub(super) async fn produce_gloas_block(
         &self,
         client: &Client,
@@ -127,7 +129,8 @@ impl ChainClient {
         Ok(block)
     }
 
-    /// Teku builds one block for a slot, and gives it to every request. So only the first request's answer shows whether bids were lost.
+    /// Waits for the late response to the request with builders, and records the bids as lost unless it is the same block as `taken`. Teku
+    /// builds one block per slot and returns it for every request, so only this response shows whether bids were lost.
     pub(super) async fn compare_late_block(
         self,
         slot: Slot,
@@ -147,10 +150,10 @@ impl ChainClient {
         self.config.status.update(|state| state.note_bids(slot, lost));
     }
 
-    /// The block of the first request, or else that of the second one, which is made only when it is needed.
+    /// Returns the block from the request with builders, or else from a fallback request without them, which is sent only when needed.
     ///
-    /// A beacon node should pass over a builder that hangs, sends nonsense or signs with another key. The second request serves in case
-    /// it does not. But the second block must not displace that of a beacon node which has only used the builders' whole second.
+    /// A beacon node should skip a builder that hangs, sends garbage or signs with the wrong key. The fallback covers beacon nodes that do
+    /// not. But it must not displace the block of a beacon node that merely gave the builders their full second.
     pub(super) async fn produce_with_fallback(
         &self,
         slot: Slot,
@@ -197,14 +200,14 @@ impl ChainClient {
         Ok((block, Bids::Lost))
     }
 
-    /// Whether the block's bid consists of a promise that does not count.
+    /// Whether the block's bid consists only of a promised payment that the cluster does not trust.
     fn has_worthless_bid(&self, slot: Slot, block: &ProducedBlock) -> bool {
         let Some(bid) = block.proposal.builder_bid() else { return false };
         bid.promised_gwei > 0 && self.config.builders.list().worth_gwei(bid, &self.config.spec, slot) == 0
     }
 }
 
-/// The hash of the payload to which a block has committed, if the beacon node shows the block.
+/// Returns the hash of the payload that a block committed to, if the beacon node returns the block.
 async fn committed_payload(client: &Client, block: Root) -> Option<Hash32> {
     match client.payment_if_shown(block).await.ok()??.kind {
         PaymentKind::Bid(bid) => Some(bid.block_hash),

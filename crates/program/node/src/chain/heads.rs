@@ -1,5 +1,5 @@
-//! Listens to the events of one beacon node, passes its heads to the engine, and acts on the head that the engine follows. While
-//! the beacon node announces no heads, they are polled.
+//! Listens to one beacon node's events, forwards its heads to the engine, and applies the head that the engine chooses to follow. While the
+//! beacon node sends no head events, its head is polled instead.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -18,32 +18,32 @@ use super::block_events::{self, BlockWatch};
 use super::silence::Silence;
 use super::{ChainClient, id, slashings};
 
-/// How many head events in a row pass without a pause.
+/// How many head events may be forwarded in a burst before the rate limit applies.
 const BURST: u32 = 16;
 
-/// How many more pass in a slot.
+/// The sustained rate limit for one beacon node's head events, per slot.
 const HEADS_A_SLOT: u32 = 48;
 
-/// The pause between two log lines about one beacon node's unreadable events.
+/// The minimum interval between warnings about one beacon node's malformed events.
 const BETWEEN_WARNINGS: Duration = Duration::from_secs(600);
 
-/// How often in a slot a beacon node without events is asked for its head, until it has the slot's block.
+/// How many times per slot to poll the head of a beacon node that sends no events, until it has the slot's block.
 const POLLS_A_SLOT: u32 = 12;
 
-/// The topic of a polled head. No validator client listens to it.
+/// The internal event topic for a head that was polled rather than announced. No validator client subscribes to it.
 const POLLED: &str = "polled";
 
-/// A head event: its topic, its data, and what that says.
+/// A head event: its topic, its raw data, and the parsed event.
 type Announcement = (String, String, HeadEvent);
 
-/// Bounds the head events of one beacon node. One that catches up or floods sends very many, of which only the latest matters.
+/// Rate-limits one beacon node's head events. A node that is catching up or flooding sends very many, and only the latest matters.
 struct Pacer {
-    /// The latest data of each topic.
+    /// The data of the latest event for each topic, used to drop duplicates.
     latest: BTreeMap<String, String>,
-    /// At most one event of each topic, in the order of their arrival.
+    /// The events waiting to be forwarded: at most one per topic, in order of arrival.
     waiting: Vec<Announcement>,
     delay: Duration,
-    /// When the next event may pass. While few come, this stays up to a burst's pauses in the past.
+    /// When the next event may be forwarded. While events are rare, this lags behind the current time by up to one burst's worth of delays.
     free_at: Instant,
 }
 
@@ -68,7 +68,7 @@ impl Pacer {
         }
     }
 
-    /// The events that may pass now.
+    /// Removes and returns the waiting events, if the rate limit allows it now.
     fn take(&mut self, now: Instant) -> Vec<Announcement> {
         if self.waiting.is_empty() || now < self.free_at {
             return Vec::new();
@@ -164,7 +164,7 @@ impl ChainClient {
         }
     }
 
-    /// The endpoint's head, whenever a request shows another one. Its dependent roots are not known.
+    /// Polls the endpoint's head, and yields an event whenever it changes. The events' dependent roots are unknown, and are set to zero.
     fn polled_heads(&self, position: usize) -> impl Stream<Item = HeadEvent> + '_ {
         let delay = Duration::from_millis(self.config.spec.slot_duration_ms) / POLLS_A_SLOT;
         futures::stream::unfold(None, move |known: Option<BlockSummary>| async move {
@@ -206,7 +206,7 @@ impl ChainClient {
         }
     }
 
-    /// Makes this announcement the node's head.
+    /// Adopts `head`, announced by the beacon node `source`, as the head that this node follows.
     pub(crate) fn follow_head(&self, source: BeaconNodeId, head: Head) {
         self.config.client.follow_head(source.0.into(), head.root, head.is_optimistic);
         *self.state.head.lock() = Some(head);
@@ -220,7 +220,7 @@ impl ChainClient {
     }
 }
 
-/// Reads a head event. Its data is kept for validator clients, so it must be small.
+/// Parses a head event. Its raw data is kept for validator clients, so an oversized event is rejected.
 fn parse_announcement(topic: String, data: String) -> Result<Announcement, String> {
     if !HeadEvent::TOPICS.contains(&topic.as_str()) {
         return Err(format!("the topic {topic:.64} was not requested"));
@@ -232,7 +232,7 @@ fn parse_announcement(topic: String, data: String) -> Result<Announcement, Strin
     Ok((topic, data, head))
 }
 
-/// An error may quote the whole event.
+/// Truncates an error message, because a parse error may quote the whole event.
 fn truncate_error(error: impl ToString) -> String {
     format!("{:.256}", error.to_string())
 }

@@ -1,7 +1,7 @@
-//! Whether published blocks, attestations and sync committee messages became part of the chain.
+//! Tracks whether published blocks, attestations and sync committee messages were included on chain.
 //!
-//! Blocks are read only while something is awaited, and at the [`Pace`] of optional requests.
-//! What a beacon node does not report stays unknown; it never counts as left out.
+//! Blocks are fetched only while something awaits inclusion, and at the [`Pace`] of optional requests. If a beacon node does not provide
+//! the data, the outcome stays unknown. It never counts as not included.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -17,24 +17,24 @@ use parking_lot::MutexGuard;
 use super::ChainClient;
 use super::pace::{Effort, Pace, Withheld};
 
-/// Slots after which a block is looked for the last time. A reorganisation rarely goes further back.
+/// How many slots after a published block its inclusion is checked for the last time. Reorgs are rarely deeper.
 const SLOTS: u64 = 6;
 
-/// Slots for which a block is looked for while no beacon node can tell.
+/// For how many slots to keep checking a published block while no beacon node can say whether it is on chain.
 const SLOTS_IN_DOUBT: u64 = 64;
 
-/// Blocks that are read in a slot, at most.
+/// The maximum number of blocks that the inclusion check fetches per slot.
 const BLOCKS_A_SLOT: usize = 3;
 
-/// Slots after which an attestation counts as left out, until a later block has it.
+/// After this many slots, an attestation counts as not included, until a later block includes it.
 const GRACE_SLOTS: u64 = 2;
 
 /// The validators whose published attestations or sync committee messages for a duty no block has included yet.
 pub(super) struct Awaited {
     validators: BTreeSet<ValidatorIndex>,
-    /// The first block that has not been searched for them.
+    /// The slot of the next block to search for these validators' messages.
     next: Slot,
-    /// Whether the metrics have those that were left out.
+    /// Whether the messages that were not included have already been counted in the metrics.
     is_counted: bool,
 }
 
@@ -78,12 +78,13 @@ impl ChainClient {
             let Some(head) = *self.state.head.lock() else {
                 continue;
             };
-            // After a pause, the search goes on where it has stopped.
+            // If requests are withheld, the search resumes later where it stopped.
             let _ = self.search_before(head.slot, &mut pace).await;
         }
     }
 
-    /// The head itself is not read: it is the block most likely to be replaced.
+    /// Searches the next few blocks before `head` for the awaited messages. The head itself is skipped, because it is the block most likely
+    /// to be reorged out.
     async fn search_before(&self, head: Slot, pace: &mut Pace) -> Result<(), Withheld> {
         for _ in 0..BLOCKS_A_SLOT {
             let next = self.awaited().values().map(|awaited| awaited.next).min();
@@ -96,7 +97,7 @@ impl ChainClient {
         Ok(())
     }
 
-    /// The inner error says why the beacon node cannot tell.
+    /// Searches the block in `slot` for the awaited messages. The inner error says why the beacon node could not provide the data.
     async fn search(&self, slot: Slot, pace: &mut Pace) -> Result<Result<(), String>, Withheld> {
         let block = match pace.request(Effort::Block, Box::pin(self.config.client.contents_at(slot))).await? {
             AtSlot::Block(block) => Some(block),
@@ -174,8 +175,8 @@ impl ChainClient {
         Ok(voters.map(|voters| voters.concat()))
     }
 
-    /// Looks for a published block in the next slots. Only in the last one a missing block is counted. Once another block has followed it,
-    /// it is looked for in between only after a reorganisation.
+    /// Checks over the following slots whether a published block is on chain. It counts as orphaned only if it is missing at the last
+    /// check. Once the block has a descendant, the checks in between are skipped unless there is a reorg.
     async fn watch_block(self, duty: Duty, block: Root) {
         let slot = duty.slot;
         let mut after = 0;
@@ -243,7 +244,7 @@ impl ChainClient {
     }
 }
 
-/// Whether the duty is an attestation, and the block has no aggregate of its slot.
+/// Whether the duty is an attestation, and the block contains no aggregate for the duty's slot.
 fn lacks_votes_for(block: &Block, duty: Duty) -> bool {
     duty.kind == DutyKind::Attester
         && block.attestations().iter().all(|aggregate| aggregate.slot() != duty.slot)

@@ -1,7 +1,7 @@
-//! Requests which of the cluster's validators have attested in an epoch, for the engine's doppelganger check.
+//! Queries which of the cluster's validators attested in an epoch, for the engine's doppelganger check.
 //!
-//! A beacon node that syncs knows no recent validator and has seen no recent attestation, and says so without an error. So only one
-//! that has been synced since the epoch began is asked.
+//! A syncing beacon node knows no recent validators or attestations, and reports that without an error. So only beacon nodes that have been
+//! synced since the start of the epoch are queried.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -14,7 +14,7 @@ use eth::{Epoch, ValidatorIndex};
 
 use super::ChainClient;
 
-/// Why a beacon node's answer does not tell whether an epoch was quiet.
+/// Why a beacon node's response does not show whether any validator was live in an epoch.
 #[derive(Debug, thiserror::Error)]
 enum Unknown {
     #[error(transparent)]
@@ -24,8 +24,10 @@ enum Unknown {
 }
 
 impl ChainClient {
-    /// While the key shares of a restored node are in doubt, an epoch without attestations does not pass the doppelganger check.
-    /// A cluster with newer shares may only be offline, and two sets of shares that both sign can get a validator slashed.
+    /// Queries which validators were live in `epoch`, for the doppelganger check.
+    ///
+    /// While a restored node's key shares may be outdated, an epoch without attestations does not pass the check. A cluster with newer
+    /// shares may just be offline, and two sets of shares that both sign can get a validator slashed.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
         let mut live = self.query_synced_beacon_nodes(epoch).await;
         if live.as_ref().is_some_and(BTreeSet::is_empty) && self.state.doubts_shares.load(Ordering::SeqCst) {
@@ -39,8 +41,8 @@ impl ChainClient {
         Input::Liveness { epoch, live }
     }
 
-    /// Probes the beacon nodes in each slot of the doppelganger check, and never returns. The check's own first request comes only after
-    /// a whole epoch, and the next one an epoch after a fix.
+    /// Probes the beacon nodes' liveness API in each slot of the doppelganger check, and never returns. This detects missing support early:
+    /// the check's own first request comes only after a whole epoch, and its next one an epoch after a fix.
     pub(super) async fn watch_liveness_support(&self) {
         let status = &self.config.status;
         while status.read(|state| state.is_checking_for_doppelgangers) {
@@ -52,7 +54,8 @@ impl ChainClient {
         std::future::pending().await
     }
 
-    /// Changes nothing unless one beacon node responds, or all reject the request. The response never counts for the check itself.
+    /// Tests whether the beacon nodes support the liveness API. The status changes only if one responds, or if all reject the request. The
+    /// response is never used for the doppelganger check itself.
     pub(super) async fn probe_liveness(&self) {
         // Validators that are not on the chain need no liveness request.
         let Some(index) = self.state.indices.lock().keys().next().copied() else { return };

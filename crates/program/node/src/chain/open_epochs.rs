@@ -1,5 +1,5 @@
-//! Keeps the answers about an epoch's duties until all kinds have one. So a slow kind holds back no other, and no request is repeated
-//! while it runs.
+//! Collects the responses for an epoch's duties until every kind of duty has one. This way a slow kind does not delay the others, and no
+//! request is repeated while it is in flight.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use beacon::api::Dependent;
 use duty::DutyKind;
 use eth::{AttesterDuty, Epoch, ProposerDuty, PtcDuty, Root, Slot, SyncDuty};
 
-/// A beacon node's answer about one kind of duties.
+/// A beacon node's response for one kind of duty.
 #[derive(Clone)]
 pub(super) enum DutiesResponse {
     Attesters(Dependent<Vec<AttesterDuty>>),
@@ -30,44 +30,45 @@ impl DutiesResponse {
 enum Request {
     Running,
     Failed,
-    /// The slot is that in which the answer came.
+    /// The request succeeded. Holds the slot in which the response arrived, and the response.
     Responded(Slot, DutiesResponse),
 }
 
 struct OpenEpoch {
-    /// Tells this attempt apart from one that a reorganisation has outdated.
+    /// Distinguishes this attempt from an earlier one that a reorg has made obsolete.
     attempt: u64,
-    /// The block that fixes the epoch's attesters, if the head had named it when the attempt began.
+    /// The dependent root of the epoch's attester duties, if it was known from the head when the attempt started.
     dependent_root: Option<Root>,
     first_requested_in: Slot,
     last_requested_in: Slot,
     requests: BTreeMap<DutyKind, Request>,
 }
 
-/// The epochs of which some kinds of duties have no answer.
+/// The epochs for which some kinds of duty have no response yet, with the state of each request.
 #[derive(Default)]
 pub(super) struct OpenEpochs {
     epochs: BTreeMap<Epoch, OpenEpoch>,
     attempts: u64,
 }
 
-/// The requests that one task makes.
+/// The duty requests that one task makes for an epoch.
 pub(super) struct DutyRequests {
     pub(super) epoch: Epoch,
     pub(super) kinds: Vec<DutyKind>,
-    /// Whether the epoch was asked for in this slot already.
+    /// Whether the epoch's duties were already requested in this slot.
     pub(super) is_repeated: bool,
     attempt: u64,
 }
 
-/// All that the beacon nodes have told of an epoch so far.
+/// The duties responses received for an epoch so far, and the kinds of duty that are still unknown.
 pub(super) struct KnownDuties {
     pub(super) responses: Vec<DutiesResponse>,
     pub(super) unknown: Vec<DutyKind>,
 }
 
 impl OpenEpochs {
-    /// Chooses the kinds to request in this slot: those that neither run nor have an answer of this slot.
+    /// Selects the kinds of duty to request now, and marks them as running. Skips those that are in flight or already got a response in
+    /// this slot.
     pub(super) fn begin(
         &mut self,
         epoch: Epoch,
@@ -104,7 +105,8 @@ impl OpenEpochs {
         DutyRequests { epoch, kinds, is_repeated, attempt: open.attempt }
     }
 
-    /// Takes the ends of some requests, each with its answer or without one. Returns `None` if a reorganisation has outdated them.
+    /// Records the results of completed requests, and returns the epoch's duties known so far. Returns `None` if a reorg has made the
+    /// requests obsolete.
     pub(super) fn end(
         &mut self,
         begun: &DutyRequests,
@@ -129,7 +131,7 @@ impl OpenEpochs {
         Some(reported)
     }
 
-    /// The slot since which some duties of the epoch have been lacking.
+    /// Returns the slot since which some of the epoch's duties have been missing.
     pub(super) fn lacking_since(&self, epoch: Epoch) -> Option<Slot> {
         self.epochs.get(&epoch).map(|open| open.first_requested_in)
     }

@@ -1,9 +1,10 @@
-//! When a beacon node is asked what no duty needs. Some beacon nodes do nothing else while they compute such an answer, so:
+//! Schedules optional beacon node requests, which no duty depends on. Some beacon nodes do nothing else while they compute such a response,
+//! so:
 //!
-//! - the requests of a task go one at a time, in the last sixth of a slot;
-//! - those that need a state go only in this operator's slots, so that no more beacon nodes are busy at once than may fail;
-//! - an answer that runs into the next slot begins a pause of some epochs, unless the beacon node has served a probe meanwhile;
-//! - no state is asked for that the beacon node would have to replay.
+//! - each task sends its requests one at a time, in the last sixth of a slot;
+//! - requests that need a state are sent only in this operator's slots, so that no more beacon nodes are busy at once than may fail;
+//! - a response that runs into the next slot starts a backoff of several epochs, unless the beacon node served a probe in the meantime;
+//! - no state is requested that the beacon node would have to replay.
 
 use std::time::Duration;
 
@@ -13,30 +14,30 @@ use qbft::PeerIndex;
 use super::ChainClient;
 use crate::config::OptionalRequests;
 
-/// What one slot allows: twelve large requests, or 48 small ones.
+/// The budget for optional requests in one slot: twelve large requests, or 48 small ones.
 const EFFORT_A_SLOT: u32 = 48;
 
-/// How far an answer may run into the next slot. A block seldom arrives earlier.
+/// How far a response may run into the next slot without causing a backoff. A block seldom arrives earlier than this.
 const TOLERATED_NS: i64 = 1_000_000_000;
 
-/// The first and the longest pause, in epochs.
+/// The initial and the maximum backoff, in epochs.
 const BACKOFF_EPOCHS: (u64, u64) = (2, 64);
 
-/// For how many epochs after its own a state is not final, so that beacon nodes have it at hand.
+/// For how many epochs a state remains unfinalized, so that beacon nodes can serve it without a replay.
 const RECENT_EPOCHS: u64 = 2;
 
 /// How much work a request is for a beacon node.
 #[derive(Clone, Copy)]
 pub(crate) enum Effort {
-    /// It looks up a header or its checkpoints.
+    /// The beacon node looks up a header or its checkpoints.
     Lookup,
-    /// It loads a whole block, or the committees of its head's state.
+    /// The beacon node loads a whole block, or the committees of its head state.
     Block,
-    /// It may have to load or compute a state of this epoch.
+    /// The beacon node may have to load or compute a state from this epoch.
     State(Epoch),
 }
 
-/// Why a request was not made.
+/// Why an optional request was not sent.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Withheld {
     #[error("--optional-requests is off")]
@@ -49,7 +50,7 @@ pub(crate) enum Withheld {
     OldState,
 }
 
-/// An operator's place among all.
+/// This operator's index and the cluster size, which determine when it is this node's turn to send heavy requests or to restart.
 #[derive(Clone, Copy)]
 pub(crate) struct Turn {
     pub(crate) me: PeerIndex,
@@ -57,7 +58,8 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// The order shifts with each epoch, because nobody asks in an epoch's last slot. The epochs of a rehearsal are too short for turns.
+    /// Whether it is this operator's turn in `slot`. The order rotates each epoch, because no requests are sent in an epoch's last slot. If
+    /// epochs are too short for turns, as in a rehearsal, this is always true.
     fn has(self, slot: Slot, spec: &Spec) -> bool {
         let groups = self.nodes.div_ceil(qbft::faults(self.nodes).max(1)) as u64;
         spec.slots_per_epoch <= groups
@@ -66,7 +68,7 @@ impl Turn {
     }
 }
 
-/// The latest pause.
+/// The latest backoff for optional requests: its length, and the epoch in which it ends.
 #[derive(Clone, Copy, Default)]
 struct BackoffWindow {
     epochs: u64,
@@ -74,7 +76,8 @@ struct BackoffWindow {
 }
 
 impl BackoffWindow {
-    /// The pause after a late answer in this epoch. It is twice as long as the last, unless answers were timely for as long as that.
+    /// Returns the backoff after a late response in epoch `now`. It is twice as long as the previous one, unless responses have since been
+    /// timely for as long as that one lasted.
     fn next(self, now: Epoch, longest: u64) -> BackoffWindow {
         let last = if now.0 < self.until.0 + self.epochs { self.epochs } else { 0 };
         let epochs = (2 * last).max(BACKOFF_EPOCHS.0).min(longest);
@@ -82,14 +85,14 @@ impl BackoffWindow {
     }
 }
 
-/// Gives the requests of one task their turns.
+/// Paces one task's optional beacon node requests, so that they do not delay duties.
 pub(crate) struct Pace {
     chain: ChainClient,
-    /// The effort that is left in this slot.
+    /// The remaining request budget for this slot.
     left: u32,
     /// Until when requests may begin, in nanoseconds since genesis.
     until_ns: i64,
-    /// How long the slowest of the latest requests for a state has taken.
+    /// The duration of the slowest recent request for a state, in nanoseconds.
     expected_ns: i64,
     backoff: BackoffWindow,
     max_backoff: u64,
@@ -107,18 +110,18 @@ impl Pace {
         }
     }
 
-    /// For a task whose last answer misleads once it is older than so many epochs.
+    /// Caps the backoff at `epochs`, for a task whose last response becomes misleading once it is older than that.
     pub(crate) fn with_max_backoff(self, epochs: u64) -> Pace {
         Pace { max_backoff: epochs, ..self }
     }
 
-    /// Lets no request of a single operator wait.
+    /// Creates a `Pace` for tests, which never delays the requests of a single-operator cluster.
     #[cfg(test)]
     pub(crate) fn unlimited(chain: ChainClient) -> Pace {
         Pace { left: u32::MAX, until_ns: i64::MAX, ..Pace::new(chain) }
     }
 
-    /// Waits for the next quiet moment, and returns its slot.
+    /// Waits for the last sixth of the next slot that is suitable for optional requests, and returns that slot.
     pub(crate) async fn next_slot(&mut self) -> Slot {
         let spec = &self.chain.config.spec;
         loop {
@@ -135,7 +138,7 @@ impl Pace {
         }
     }
 
-    /// Checks that a state of this epoch may be asked for in the epoch `now`.
+    /// Checks that a state from `epoch` may be requested in the epoch `now`.
     pub(crate) fn allows(&self, epoch: Epoch, now: Epoch) -> Result<(), Withheld> {
         match self.chain.config.optional_requests {
             OptionalRequests::Off => Err(Withheld::Off),
@@ -145,7 +148,8 @@ impl Pace {
         }
     }
 
-    /// Makes the request in its turn. A lookup is never withheld, since it may be needed to use an answer that has cost much.
+    /// Waits for the request's turn, then sends it. A lookup is never withheld, since it may be needed to make use of an expensive
+    /// response.
     pub(crate) async fn request<T>(
         &mut self,
         effort: Effort,
@@ -154,8 +158,8 @@ impl Pace {
         self.request_with_probe(effort, request, async { false }).await
     }
 
-    /// The same, with a cheap request to the same beacon node that is sent if the next slot begins before the answer. Its success in
-    /// time shows that the beacon node serves duties beside the slow work.
+    /// Like `request`, but also sends a cheap `probe` to the same beacon node if the next slot starts before the response arrives. If the
+    /// probe succeeds in time, the beacon node can serve duties alongside the slow request.
     pub(crate) async fn request_with_probe<T>(
         &mut self,
         effort: Effort,
@@ -209,7 +213,7 @@ impl Pace {
         }
     }
 
-    /// Begins a pause if an answer at this time is late.
+    /// Starts a backoff if a response that arrives at `now_ns` is late.
     fn note_response(&mut self, now_ns: i64) {
         let config = &self.chain.config;
         let slot_ns = config.spec.slot_duration_ns();
@@ -234,14 +238,15 @@ impl Pace {
 }
 
 impl ChainClient {
-    /// Whether the cluster's next block follows this slot. On a test network all blocks may be the cluster's, so only a row's first counts.
+    /// Whether the cluster proposes in the slot after this one. On a test network the cluster may propose every block, so only the first of
+    /// consecutive proposals counts.
     pub(super) fn precedes_proposal(&self, slot: Slot) -> bool {
         let proposals = self.state.proposals.lock();
         proposals.contains(&Slot(slot.0 + 1)) && !proposals.contains(&slot)
     }
 }
 
-/// The answer, and when the beacon node has first served the request or the probe.
+/// Returns the request's response, and the time at which the beacon node first served either the request or the probe.
 async fn first_service<T>(
     request: impl Future<Output = T>,
     probe: impl Future<Output = bool>,
@@ -258,7 +263,7 @@ async fn first_service<T>(
     }
 }
 
-/// No request begins in this last part of a slot.
+/// Returns the length of the margin at the end of a slot in which no optional request starts.
 fn margin_ns(spec: &Spec) -> i64 {
     spec.slot_duration_ns() / 24
 }

@@ -1,20 +1,20 @@
-//! Fetches a duty's value that takes several requests, such as one aggregate for each committee.
+//! Fetches a duty's value when it needs several requests, such as one aggregate per committee.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
 
-/// How long the parts that have come wait for the second try of the others.
+/// The timeout for retrying the failed parts, while the parts already fetched wait.
 const SECOND_TRY: Duration = Duration::from_millis(500);
 
-/// Asks for all parts at once, and returns those that have come.
+/// Requests all parts concurrently, and returns those that succeed.
 ///
-/// The engine asks again only if the whole request fails, and a leader's value without a part loses that part's duties. So a part that
-/// fails beside others that succeed gets a second try here.
+/// The engine retries only if the whole fetch fails, and if a leader's value is missing a part, that part's duties are lost. So a part that
+/// fails while others succeed is retried once here.
 ///
 /// # Errors
-/// All parts have failed.
+/// All parts failed.
 pub(super) async fn fetch_parts<P, T, E, F>(parts: Vec<P>, send: impl Fn(P) -> F) -> Result<BTreeMap<P, T>, E>
 where
     P: Copy + Ord,

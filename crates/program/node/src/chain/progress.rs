@@ -1,4 +1,4 @@
-//! What the answers to validator clients depend on, beside the engine.
+//! The state outside the engine that responses to validator clients depend on.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,10 @@ use eth::{Slot, ValidatorIndex};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// What the chain and the cluster have done lately.
+/// Recent chain and cluster state that the validator API needs: published attestations, the peers' head, and slashed validators.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    /// The newest slot of which attestations are published.
+    /// The latest slot for which attestations have been published.
     pub(crate) attested: watch::Sender<Slot>,
     /// The latest head that peers had before the local beacon node, for the event streams of validator clients.
     pub(crate) peers_head: watch::Sender<Option<duty::Head>>,
@@ -17,7 +17,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Replaces the validators that are slashed on the chain, and returns whether they are other ones.
+    /// Replaces the set of validators that are slashed on chain, and returns whether it changed.
     pub(crate) fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) -> bool {
         let validators: BTreeSet<_> = validators.into_iter().collect();
         let mut known = self.slashed.lock();

@@ -13,15 +13,15 @@ use tokio::time::Instant;
 
 use super::ChainClient;
 
-/// The pauses after a submission that no beacon node has judged.
+/// The backoff after a submission that no beacon node accepted or rejected.
 const BACKOFF: Backoff = Backoff::between_ms(250, 4_000);
 
-/// The pauses before a refused signature is offered again. It may be invalid after all, so the tries are few.
+/// The backoff before a rejected signature is resubmitted. It may really be invalid, so there are few attempts.
 const REJECTION_BACKOFF: Backoff = Backoff::between_ms(250, 128_000);
 
 impl ChainClient {
-    /// Publishes until a preferred beacon node has accepted each signature or refuses it for good, or until they are useless. The engine
-    /// hears of each accepted part at once.
+    /// Publishes signatures, retrying until a preferred beacon node has accepted or permanently rejected each one, or until they expire.
+    /// Each accepted part is reported to the engine immediately.
     pub(crate) async fn publish(
         self,
         duty: Duty,
@@ -70,7 +70,7 @@ impl ChainClient {
         }
     }
 
-    /// Makes one attempt. An exit never expires, so `exits.rs` makes all further ones.
+    /// Makes one attempt to publish an exit. An exit never expires, so `exits.rs` handles all retries.
     async fn publish_exit_once(
         &self,
         duty: Duty,
@@ -87,7 +87,7 @@ impl ChainClient {
         accepted
     }
 
-    /// Submits until a preferred beacon node has judged the signatures, or until they are useless.
+    /// Submits the signatures until a preferred beacon node accepts or rejects them, or until they expire.
     async fn submit_with_retries(
         &self,
         duty: Duty,
@@ -128,7 +128,7 @@ impl ChainClient {
         }
     }
 
-    /// Counts the signatures that are not refused, and looks for them in blocks from now on. Returns their seats.
+    /// Counts the accepted signatures in the metrics, and starts tracking their inclusion in blocks. Returns their assignments.
     fn note_accepted(
         &self,
         duty: Duty,
@@ -147,7 +147,7 @@ impl ChainClient {
         accepted
     }
 
-    /// Each node publishes, so a failure here is an error only for what the peers may lack.
+    /// Logs a failure to publish. Every node publishes, so this is an error only for blocks and payloads, which the peers may not have.
     fn log_unpublished(&self, duty: Duty, what: &Publication, error: &beacon::Error) {
         let is_shared = !matches!(what, Publication::Block(_) | Publication::Payload(_));
         match (is_shared, self.config.client.are_all_unwell()) {
@@ -204,7 +204,8 @@ impl ChainClient {
         }
     }
 
-    /// A submission also succeeds if a peer's copy reaches the beacon node, so its result hides a beacon node that cannot publish.
+    /// Returns a client that records each beacon node's publication result in the status. A submission also succeeds if a peer's copy
+    /// reaches the beacon node, so the overall result can hide a beacon node that cannot publish.
     fn remembering_results(&self, client: &Client, duty: Duty) -> Client {
         let observed = Arc::clone(&self.config.status);
         client.observing_publications(move |position, result| {
@@ -221,7 +222,7 @@ impl ChainClient {
     }
 }
 
-/// The items at these indices of a list. `None` for what is no list, or has its own way of being repeated.
+/// Returns the publication's items at `indices`. `None` if the publication is not a list, or has its own retry logic.
 fn part_of(what: &Publication, indices: &[usize]) -> Option<Publication> {
     match what {
         Publication::Attestations(items) => Some(Publication::Attestations(at_indices(items, indices))),
@@ -239,12 +240,12 @@ fn part_of(what: &Publication, indices: &[usize]) -> Option<Publication> {
     }
 }
 
-/// A beacon node names the indices, so some may lie beyond the list.
+/// Returns the items at `indices`. The indices come from a beacon node, so any that are out of range are skipped.
 fn at_indices<T: Clone>(items: &[T], indices: &[usize]) -> Vec<T> {
     indices.iter().filter_map(|index| items.get(*index)).cloned().collect()
 }
 
-/// Logs refused signatures, of which so many are offered again. Only their first refusal and their last one are worth a line.
+/// Logs rejected signatures, of which `repeated` will be resubmitted. Only their first rejection and their final one are logged.
 fn log_rejections(duty: Duty, rejections: &[IndexedFailure], repeated: usize, was_repeated: bool) {
     let refused = rejections.len();
     let error = rejections.first().map_or("", |rejection| rejection.message.as_str());

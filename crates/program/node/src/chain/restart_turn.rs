@@ -6,7 +6,7 @@ use reconfiguration::switch::ForkRestart;
 use super::ChainClient;
 
 impl ChainClient {
-    /// Ends when the node should restart to follow this schedule.
+    /// Waits until the node should restart to follow the new fork schedule.
     pub(crate) async fn wait_for_restart(self, schedule: Spec) {
         let turn = self.config.turn;
         let mut restart = ForkRestart::new(turn.me, turn.nodes, &self.config.spec, &schedule);

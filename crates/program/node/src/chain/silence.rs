@@ -1,11 +1,11 @@
-//! Notices that a beacon node gets blocks and does not announce them, as behind a proxy that buffers its stream of events.
+//! Detects a beacon node that receives blocks but does not announce them, for example behind a proxy that buffers its event stream.
 
 use eth::Slot;
 
-/// So many heads in a row show that a stream has fallen silent, or works again.
+/// An event stream counts as silent after this many consecutive heads without an event, and as recovered after this many with one.
 const HEADS: u8 = 3;
 
-/// Compares the heads that a beacon node tells on request with those that it announces.
+/// Detects a silent event stream by comparing a beacon node's polled heads with the heads that it announces.
 #[derive(Debug, Default)]
 pub(super) struct Silence {
     announced: Option<Slot>,
@@ -20,8 +20,8 @@ impl Silence {
         self.announced = Some(head);
     }
 
-    /// Takes the head of a sync status, and returns whether `is_silent` has changed. A head is judged only when the next one is told,
-    /// because its event may be under way.
+    /// Records the head from a sync status poll, and returns whether `is_silent` changed. A head is assessed only once the next one is
+    /// polled, because its event may still be in transit.
     pub(super) fn note_polled_head(&mut self, head: Slot) -> bool {
         let Some(previous) = self.polled.replace(head) else { return false };
         if head <= previous {
@@ -42,7 +42,7 @@ impl Silence {
 mod tests {
     use super::*;
 
-    /// The slots in which the judgement changes, for a chain with these heads of which those in `announced` get an event.
+    /// Returns the slots in which `is_silent` changes, for a chain with these heads where only the `announced` ones get an event.
     fn changes(heads: impl IntoIterator<Item = u64>, announced: impl Fn(u64) -> bool) -> Vec<u64> {
         let mut silence = Silence::default();
         let is_change = |head: &u64| {

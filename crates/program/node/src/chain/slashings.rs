@@ -1,7 +1,7 @@
-//! Learns of a slashing with the block that includes it, and not only with the next epoch's query for all validators.
+//! Detects a slashing as soon as a block includes it, instead of waiting for the next epoch's query for all validators.
 //!
-//! An event announces a slashing before a block has it, and proves nothing by itself. So it only makes the node ask for that validator's
-//! status for a while.
+//! A slashing event arrives before a block includes the slashing, and proves nothing by itself. So the event only makes the node poll that
+//! validator's status for a while.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,15 +16,15 @@ use super::ChainClient;
 
 pub(super) const TOPICS: [&str; 2] = ["attester_slashing", "proposer_slashing"];
 
-/// The queries in a slot while there are suspects, however many events a beacon node sends. The beacon node that answers may get the block
-/// later than the one that announces it first.
+/// How many times per slot to query the status of possibly slashed validators, however many events a beacon node sends. The queried beacon
+/// node may get the block later than the one that announces it first.
 const QUERIES_A_SLOT: u32 = 4;
 
 #[derive(Default)]
 pub(super) struct SlashingWatch {
-    /// The cluster's validators that an event has named, each with the last slot in which the node asks for it.
+    /// The cluster's validators that appeared in a slashing event, each with the last slot in which its status is polled.
     suspects: Mutex<BTreeMap<ValidatorIndex, Slot>>,
-    /// Notified at each such event.
+    /// Notified on each slashing event.
     events: Notify,
     /// The validators whose slashings count for the brake.
     pub(super) recent: watch::Sender<BTreeSet<ValidatorIndex>>,
@@ -68,7 +68,7 @@ fn named_by(topic: &str, data: &str) -> Result<Vec<ValidatorIndex>, serde_json::
 }
 
 impl ChainClient {
-    /// Takes an event with one of [`TOPICS`].
+    /// Handles an event with one of [`TOPICS`], by marking the cluster's affected validators for status polling.
     pub(super) fn note_slashing_event(&self, topic: &str, data: &str) -> Result<(), serde_json::Error> {
         let mut named = named_by(topic, data)?;
         let own = self.state.indices.lock();
@@ -80,7 +80,8 @@ impl ChainClient {
         Ok(())
     }
 
-    /// Asks for the suspects, and tells the engine which validators are slashed. Returns when the engine has stopped.
+    /// Polls the validators that appeared in slashing events, and reports the slashed ones to the engine. Returns when the engine has
+    /// stopped.
     pub(super) async fn watch_slashings(&self, inputs: &mpsc::Sender<Input>) {
         let report_slashed = async {
             let mut recent = self.state.slashings.recent.subscribe();
@@ -122,7 +123,7 @@ impl ChainClient {
         }
     }
 
-    /// The keys of the suspects whose time is not over, and that are not known to be slashed.
+    /// Returns the keys of the validators to poll: those with a recent slashing event that are not yet known to be slashed.
     fn suspects(&self) -> Vec<eth::PublicKeyBytes> {
         let slot = self.current_slot();
         let mut suspects = self.state.slashings.suspects.lock();

@@ -14,7 +14,7 @@ use futures::future::join_all;
 
 use super::ChainClient;
 
-/// Epochs before its period from which on the next sync committee is subscribed, so that beacon nodes find peers in its subnets.
+/// How many epochs before its period the next sync committee is subscribed, so that beacon nodes have time to find peers in its subnets.
 const SYNC_EPOCHS_AHEAD: u64 = 4;
 
 /// Slots before a proposal in which its validator is subscribed again. From Gloas on, Prysm prepares payloads only for validators
@@ -26,10 +26,10 @@ const PROPOSAL_SLOTS_AHEAD: u64 = 2;
 pub(super) struct Wanted {
     subscriptions: BTreeSet<Subscription>,
     proposers: BTreeMap<Slot, ValidatorIndex>,
-    /// Validators that have exited or are slashed. They keep their seats in the sync committee, but Prysm refuses every list that
-    /// names one.
+    /// Validators that have exited or are slashed. They keep their sync committee positions, but Prysm rejects any subscription list that
+    /// contains one.
     exited: BTreeSet<ValidatorIndex>,
-    /// How often the event stream of each endpoint was opened, by position. Each time that beacon node may have restarted.
+    /// How many times each endpoint's event stream has been opened, by position. Each reconnect may mean that the beacon node restarted.
     connections: BTreeMap<usize, u64>,
 }
 
@@ -40,7 +40,7 @@ enum Batch {
     SyncMembers { until_epoch: Epoch, have_exited: bool },
 }
 
-/// What one endpoint was sent.
+/// The subscriptions sent to one beacon node, and whether it accepted them.
 #[derive(Default)]
 struct Sent {
     position: usize,
@@ -53,7 +53,7 @@ struct Sent {
 }
 
 impl Wanted {
-    /// Sets an epoch's attesters in place of those before a reorganisation.
+    /// Sets an epoch's attester subscriptions, replacing any from before a reorg.
     fn set_attesters(&mut self, epoch: Epoch, duties: &[AttesterDuty], spec: &Spec) {
         self.subscriptions.retain(|each| {
             !matches!(each, Subscription::Attester { slot, is_aggregator: false, .. } if spec.epoch_of(*slot) == epoch)
@@ -62,7 +62,7 @@ impl Wanted {
         self.subscriptions.extend(of_epoch.map(|duty| attester(duty, false)));
     }
 
-    /// Sets the members of the sync committee whose period ends before that epoch.
+    /// Sets the subscriptions for the sync committee whose period ends just before epoch `until`.
     fn set_sync_members(&mut self, until: Epoch, members: impl Iterator<Item = SyncDuty>) {
         self.subscriptions.retain(
             |each| !matches!(each, Subscription::SyncMember { until_epoch, .. } if *until_epoch == until),
@@ -74,7 +74,8 @@ impl Wanted {
         }));
     }
 
-    /// Takes the statuses of the cluster's validators. They come once an epoch, so one that exits with the next epoch counts as exited.
+    /// Updates the set of exited validators from their statuses. Statuses arrive once per epoch, so a validator that exits in the next
+    /// epoch already counts as exited.
     pub(super) fn set_statuses(&mut self, validators: &[Validator], now: Epoch) {
         let has_exited = |validator: &&Validator| {
             let leaves_now =
@@ -93,7 +94,7 @@ impl Wanted {
         *self.connections.entry(position).or_default() += 1;
     }
 
-    /// How often that has happened.
+    /// Returns how many times the endpoint's event stream has been opened.
     pub(super) fn connections(&self, position: usize) -> u64 {
         self.connections.get(&position).copied().unwrap_or(0)
     }
@@ -127,7 +128,7 @@ impl Batch {
 }
 
 impl Sent {
-    /// What the endpoint has to be sent now.
+    /// Returns the subscriptions to send to the endpoint now, grouped into batches.
     fn due(&mut self, wanted: &Wanted, spec: &Spec) -> BTreeMap<Batch, Vec<Subscription>> {
         let connections = wanted.connections(self.position);
         if self.connections != connections {
@@ -143,7 +144,7 @@ impl Sent {
         batches
     }
 
-    /// Takes the endpoint's answer.
+    /// Marks a batch's subscriptions as accepted or failed, according to the endpoint's response.
     fn on_response(
         &mut self,
         batch: Batch,
@@ -162,8 +163,8 @@ impl Sent {
         }
     }
 
-    /// Takes the number of the endpoint's recoveries from failures. After a new recovery the endpoint may have restarted, so all
-    /// subscriptions are due again.
+    /// Records how many times the endpoint has recovered from a failure. After a new recovery it may have restarted, so all subscriptions
+    /// are due again.
     fn note_recoveries(&mut self, recoveries: u64) {
         if self.recoveries != recoveries {
             self.recoveries = recoveries;
@@ -200,7 +201,7 @@ impl ChainClient {
         self.update_wanted(|wanted| wanted.set_attesters(epoch, duties, &self.config.spec));
     }
 
-    /// Has these validators subscribed again just before they propose.
+    /// Schedules these validators to be resubscribed just before they propose.
     pub(super) fn subscribe_proposers(&self, proposers: &[ProposerSlot]) {
         self.update_wanted(|wanted| {
             wanted.proposers.extend(proposers.iter().map(|each| (each.slot, each.validator)))
@@ -242,7 +243,8 @@ impl ChainClient {
         self.state.subscriptions.send_modify(change);
     }
 
-    /// Sends each endpoint what it lacks, so that a slow one delays no other. Never returns.
+    /// Keeps sending each endpoint its missing subscriptions. The endpoints are served concurrently, so that a slow one does not delay the
+    /// others. Never returns.
     pub(super) async fn keep_subscribed(&self) {
         let endpoints = self.config.client.endpoints().into_iter().enumerate();
         join_all(endpoints.map(|(position, name)| self.keep_subscribed_at(position, name))).await;
@@ -277,7 +279,7 @@ impl ChainClient {
             if has_tried && sent.failed.is_empty() {
                 self.config.client.should_warn(position, "subscriptions", false);
             }
-            // In the middle of a slot little else is asked of a beacon node.
+            // Renew in the middle of a slot, when a beacon node gets few other requests.
             let renew_ns = spec.slot_start_ns(Slot(sent.slot.0 + 1)) + spec.slot_duration_ns() / 2;
             tokio::select! {
                 _ = wanted.changed() => {}

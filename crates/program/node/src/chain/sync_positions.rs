@@ -1,7 +1,7 @@
-//! Remembers the cluster's positions in the sync committee, so that one incomplete response does not replace a complete one.
+//! Remembers the cluster's sync committee positions, so that one incomplete response does not replace a complete one.
 //!
-//! Positions are fixed for a whole period. A position is still forgotten once the responses for two epochs have lacked it, because a
-//! beacon node may also report one too many.
+//! Positions are fixed for a whole period. A position is still forgotten once it has been missing from the responses for two epochs,
+//! because a beacon node may also report a spurious one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,14 @@ use eth::{Epoch, Spec, SyncDuty, ValidatorIndex};
 
 use super::subscriptions::next_period;
 
-/// Each member with all positions that any response has listed, by the epoch that was requested.
+/// The cluster's sync committee members by requested epoch, each with all the positions that any response has listed.
 #[derive(Default)]
 pub(super) struct SyncPositions(BTreeMap<Epoch, Members>);
 
 type Members = BTreeMap<ValidatorIndex, SyncDuty>;
 
 impl SyncPositions {
-    /// Returns the members of a response for `epoch`, with all that earlier responses for that epoch and the one before have listed.
+    /// Returns the members in a response for `epoch`, merged with those in earlier responses for that epoch and the previous one.
     pub(super) fn complete(
         &mut self,
         epoch: Epoch,

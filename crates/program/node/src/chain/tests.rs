@@ -47,7 +47,7 @@ pub(crate) fn local_spec(fork: Fork) -> Spec {
     Spec::local(Preset::Minimal, genesis(), 6_000, fork)
 }
 
-/// The beacon node gives these answers for the attestation pool in this order, and repeats the last one.
+/// Creates a client whose beacon node returns these attestation pool responses in order, and then repeats the last one.
 async fn chain(pool: Vec<(u16, Value)>) -> ChainClient {
     let requested = AtomicUsize::new(0);
     chain_responding(move |path| match path {
@@ -64,7 +64,7 @@ fn starting() -> (u16, Value) {
     (503, json!({ "code": 503, "message": "starting" }))
 }
 
-/// The beacon node gives this answer for each path except the genesis.
+/// Creates a client whose beacon node uses `response` for every path except genesis.
 async fn chain_responding(response: impl Fn(&str) -> (u16, Value) + Send + Sync + 'static) -> ChainClient {
     let response = Arc::new(response);
     let response = move |request: Request| {
@@ -106,14 +106,14 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
 }
 
 impl ChainClient {
-    /// The last that the engine hears of a request for the epoch's duties.
+    /// Requests the epoch's duties, and returns the last input sent to the engine.
     async fn resolved(self, epoch: Epoch) -> Input {
         let (inputs, mut reported) = mpsc::channel(8);
         self.resolve(epoch, inputs).await;
         std::iter::from_fn(|| reported.try_recv().ok()).last().expect("the request was made")
     }
 
-    /// The first that the engine hears of a publication.
+    /// Starts a publication, and returns the first input sent to the engine.
     async fn published(
         self,
         duty: Duty,

@@ -1,6 +1,6 @@
-//! Keeps the validators' stages up to date, and logs each step of their lives.
+//! Keeps the validators' lifecycle stages up to date, and logs each change.
 //!
-//! It uses the answers that `validators.rs` gets anyway. The chain's queues are read only while a validator waits in one.
+//! It reuses the responses that `validators.rs` fetches anyway. The chain's queues are read only while a validator is waiting in one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,26 +17,26 @@ use super::ChainClient;
 use super::pace::{Effort, Pace};
 use super::subscriptions::next_period;
 
-/// The queue of deposits is read once an epoch while it is short, and an epoch later for each so many deposits.
+/// The deposit queue is read once per epoch while it is short. The interval grows by one epoch for every this many queued deposits.
 const DEPOSITS_PER_EXTRA_EPOCH: usize = 4_000;
 
-/// The longest pause between two readings of a queue, in epochs: about an hour.
+/// The maximum interval between reads of a queue, in epochs: about an hour.
 const MAX_READ_INTERVAL: u64 = 10;
 
-/// How many validators a line of the log names.
+/// The maximum number of validators listed in one log line.
 const NAMED: usize = 3;
 
-/// When the queues are read next.
+/// The epochs in which the chain's deposit and consolidation queues are next read.
 #[derive(Default)]
 struct Due {
     deposits: Epoch,
     departures: Epoch,
-    /// How many validators were leaving at the last reading.
+    /// How many validators were exiting or awaiting withdrawal at the last check.
     leaving: usize,
 }
 
 impl ChainClient {
-    /// Follows the validators until the task is aborted.
+    /// Keeps the validators' stages up to date in the status and the log, until the task is aborted.
     pub(crate) async fn watch_validators(self, lock: Arc<Lock>) {
         let status = &self.config.status;
         let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
@@ -60,7 +60,8 @@ impl ChainClient {
             if !is_known {
                 continue;
             }
-            // An epoch that the chain has fixed, or another fee recipient, comes without a new answer.
+            // The summaries can change without a new response, when an epoch that the chain has scheduled arrives or a fee recipient
+            // changes.
             let latest = self.summaries(&lock, &facts);
             if latest != *status.read(|state| Arc::clone(&state.validators)) {
                 log.report_stages(&latest);
@@ -72,9 +73,10 @@ impl ChainClient {
         }
     }
 
-    /// Tells the status whether the next sync committee has a validator of a cluster whose validators all exit or have exited.
+    /// If all of the cluster's validators are exiting or have exited, notes in the status whether one of them is in the next sync
+    /// committee.
     ///
-    /// A committee is chosen a day before it serves. Without this warning, the operators would switch off their nodes in between.
+    /// A committee is chosen a day before it serves. Without this warning, the operators would shut down their nodes in the meantime.
     pub(super) async fn show_sync_membership_after_exits(self) {
         if !self.state.validator_query.are_all_leaving() {
             return;
@@ -138,7 +140,7 @@ impl ChainClient {
     }
 }
 
-/// What the log has said.
+/// The validator stages and exit signatures that were last logged, so that only changes are logged.
 #[derive(Default)]
 struct Log {
     stages: BTreeMap<GroupKey, Stage>,
@@ -146,7 +148,8 @@ struct Log {
 }
 
 impl Log {
-    /// The validators whose stage is news, by that stage and whether they are consolidated.
+    /// Returns the validators whose stage has changed since it was last logged, grouped by the new stage and by whether they are being
+    /// consolidated.
     fn changes<'a>(
         &mut self,
         summaries: &'a [ValidatorSummary],
@@ -183,7 +186,7 @@ impl Log {
         }
     }
 
-    /// Says who has signed exits, in one line for all validators with the same signers.
+    /// Logs which operators have signed exits, with one line for all validators that have the same signers.
     fn report_exits(&mut self, open: BTreeMap<GroupKey, OpenExit>, threshold: u64) {
         let mut changes: BTreeMap<&OpenExit, Vec<&GroupKey>> = BTreeMap::new();
         for (key, exit) in open.iter().filter(|(_, exit)| !exit.signers.is_empty()) {

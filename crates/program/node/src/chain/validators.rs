@@ -1,7 +1,7 @@
-//! Keeps the indices and statuses of the cluster's validators up to date, beside the requests for their duties.
+//! Keeps the indices and statuses of the cluster's validators up to date, concurrently with the requests for their duties.
 //!
-//! The query for validators grows with the cluster and needs the whole head state, so it may be slow. An index does not change,
-//! so duties wait for that query only while indices are missing.
+//! The validator query grows with the cluster and needs the whole head state, so it may be slow. An index never changes, so duties wait for
+//! that query only while indices are missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,23 +16,23 @@ use tokio::sync::watch;
 
 use super::ChainClient;
 
-/// How long the duties of known validators wait for an answer that may name further ones.
+/// How long fetching the known validators' duties waits for a response that may add more validators.
 const WAIT_FOR_MORE: Duration = Duration::from_millis(500);
 
 /// The query for the cluster's validators. At most one runs at a time.
 #[derive(Default)]
 pub(super) struct ValidatorQuery {
     is_running: AtomicBool,
-    /// Whether the latest query that has ended was answered.
+    /// Whether the last completed query succeeded.
     has_response: watch::Sender<bool>,
-    /// The latest entry of each validator that any answer has listed, by index. The metrics and the dashboard share the list.
+    /// The latest entry for each validator that any response has listed, sorted by index. The metrics and the dashboard share this list.
     listed: Mutex<Arc<Vec<Validator>>>,
-    /// The validators that an answer has listed as not slashed.
+    /// The validators that some response has listed as not slashed.
     once_unslashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
 
 impl ValidatorQuery {
-    /// Changes whenever a query has ended, and tells whether it was answered.
+    /// Returns a receiver that is notified whenever a query completes. Its value is whether the query succeeded.
     pub(super) fn responses(&self) -> watch::Receiver<bool> {
         self.has_response.subscribe()
     }
@@ -41,7 +41,7 @@ impl ValidatorQuery {
         self.listed.lock().iter().map(|validator| (GroupKey(validator.pubkey), validator.clone())).collect()
     }
 
-    /// Whether some validator has been active, and each such validator exits or has exited.
+    /// Whether at least one validator has been active, and all such validators are exiting or have exited.
     pub(super) fn are_all_leaving(&self) -> bool {
         let mut is_any_leaving = false;
         for validator in self.listed.lock().iter() {
@@ -54,8 +54,8 @@ impl ValidatorQuery {
         is_any_leaving
     }
 
-    /// The slashed validators that are still active, or that this process has known unslashed. An older slashing must not stop a cluster
-    /// that has just been upgraded.
+    /// Returns the slashed validators that are still active, or that this process saw before they were slashed. An older slashing must not
+    /// stop a cluster that has just been upgraded.
     fn recently_slashed(&self, validators: &[Validator]) -> BTreeSet<ValidatorIndex> {
         let mut once_unslashed = self.once_unslashed.lock();
         let with = |is_slashed| {
@@ -67,8 +67,8 @@ impl ValidatorQuery {
         recent.map(|validator| validator.index).collect()
     }
 
-    /// All known validators after this answer, by index. No validator leaves the chain, so one that the answer omits stays as it
-    /// was: the beacon node may be behind.
+    /// Merges a response into the known validators, and returns all of them sorted by index. A validator that the response omits keeps its
+    /// old entry: validators never leave the registry, so the beacon node may just be behind.
     fn merge(&self, response: &[Validator]) -> Arc<Vec<Validator>> {
         let mut listed = self.listed.lock();
         let responded: BTreeSet<_> = response.iter().map(|validator| &validator.pubkey).collect();
@@ -81,8 +81,8 @@ impl ValidatorQuery {
 }
 
 impl ChainClient {
-    /// The cluster's validators that are on the chain. Also begins to refresh them. `None` if none is known and no beacon node
-    /// answers within a slot; the query goes on, so that a later call finds its answer.
+    /// Returns the cluster's validators that are on chain, and starts a refresh. Returns `None` if none is known and no beacon node
+    /// responds within a slot. The query keeps running, so a later call can use its response.
     pub(super) async fn indices(&self) -> Option<BTreeMap<ValidatorIndex, GroupKey>> {
         let query = &self.state.validator_query;
         let mut responses = query.has_response.subscribe();
@@ -104,7 +104,7 @@ impl ChainClient {
         Some(known)
     }
 
-    /// The cluster's validators that are on the chain and have not exited. `None` if no beacon node has told.
+    /// Returns the cluster's validators that are on chain and have not exited. `None` if no beacon node has reported them.
     pub(crate) async fn pending_or_active(&self) -> Option<BTreeSet<GroupKey>> {
         if self.state.indices.lock().is_empty() {
             self.indices().await?;
@@ -133,7 +133,7 @@ impl ChainClient {
         let mut response = self.config.client.validators_in_background(&keys).await;
         let follows_a_response = *query.has_response.borrow();
         if !follows_a_response && response.as_ref().is_ok_and(Vec::is_empty) {
-            // After a start, an empty list would leave the node without duties until the next refresh. So it needs a second answer.
+            // After startup, an empty list would leave the node without duties until the next refresh. So confirm it with a second request.
             response = self.config.client.validators_in_background(&keys).await;
         }
         match &response {
@@ -147,7 +147,8 @@ impl ChainClient {
         self.send_fee_recipients().await;
     }
 
-    /// Takes validators of the lock, each at most once.
+    /// Updates the indices, metrics, status and slashing state from a validators response. The response must contain only validators from
+    /// the cluster lock, each at most once.
     pub(super) async fn take_validators(&self, response: &[Validator]) {
         let validators = &self.state.validator_query.merge(response);
         let active = validators.iter().filter(|validator| validator.status.is_active()).count();
@@ -162,13 +163,13 @@ impl ChainClient {
         self.stop_slashed(validators).await;
         let epoch = self.config.spec.epoch_of(self.config.spec.slot_at_ns(self.config.clock.now().0));
         self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators, epoch));
-        // If two keys have had one index, the latest answer decides.
+        // If two keys were reported with the same index, the latest response wins.
         let indices =
             validators.iter().chain(response).map(|validator| (validator.index, GroupKey(validator.pubkey)));
         *self.state.indices.lock() = indices.collect();
     }
 
-    /// Stops the duties of validators that are slashed on the chain, and gives the brake its evidence.
+    /// Stops the duties of validators that are slashed on chain, and reports recent slashings to the brake.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
         let is_new = self.state.progress.set_slashed(slashed.clone().map(|validator| validator.index));

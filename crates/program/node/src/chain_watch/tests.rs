@@ -1,4 +1,4 @@
-//! A node with beacon nodes that tell the truth about their chain, or not.
+//! Tests of a node whose beacon nodes report their chain correctly or incorrectly.
 
 use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -23,7 +23,7 @@ const NETWORK: Version = Version([0, 0, 0, 1]);
 /// A mock with this finalized epoch loses every request for it.
 const NEVER_REPORTED: Epoch = FAR_FUTURE_EPOCH;
 
-/// Slots are short, so that the node asks often. The chain began so long ago that epochs of the past are plenty.
+/// The correct spec. Slots are short, so that the node polls often, and genesis is long ago, so that there are plenty of past epochs.
 fn truth() -> Spec {
     let genesis = Genesis {
         genesis_time: 1_700_000_000,
@@ -59,7 +59,7 @@ struct Mock {
     url: Url,
     spec: Arc<Mutex<Option<Spec>>>,
     finalized: Arc<Mutex<Epoch>>,
-    /// How often it was asked for its genesis.
+    /// How many times the beacon node's genesis was requested.
     requested: watch::Sender<u32>,
 }
 
@@ -78,7 +78,7 @@ impl Mock {
         *self.spec.lock().expect("nothing panics") = spec;
     }
 
-    /// Waits until the node has had more answers than a restart needs, or has asked for one.
+    /// Waits until the node has received more responses than a restart needs, or has requested a restart.
     async fn until_polled(&self, shutdown: &CancellationToken) {
         let (before, mut requested) = (*self.requested.borrow(), self.requested.subscribe());
         shutdown
@@ -134,7 +134,7 @@ impl Scene {
         ChainFile::of(&DataDirectory::at(self.place.path()))
     }
 
-    /// Stores what it is asked to.
+    /// Returns a link to a mock keeper that stores whatever it is sent.
     fn keeper(&self) -> Link {
         let file = self.file();
         Link::new(move |request| {

@@ -1,4 +1,4 @@
-//! Blocks of Fulu. Compiled once for each preset; the parent imports the preset's containers as `sized`.
+//! Builds and decodes Fulu blocks. This file is compiled once per preset: the parent module imports the preset's containers as `sized`.
 
 use eth::{BeaconBlockHeader, CommitteeIndex, Container, DecodeError, Fork, Hash32, Proposal, Root};
 
@@ -118,7 +118,7 @@ fn payload(plan: &Payload, filling: Filling, by_builder: bool) -> ExecutionPaylo
     payload
 }
 
-/// There is no execution layer. The block hash is the root of the payload without its hash.
+/// Computes a stand-in block hash, since there is no execution layer: the payload's root with the hash field zeroed.
 fn block_hash(payload: &ExecutionPayload) -> Hash32 {
     Hash32(ExecutionPayload { block_hash: Hash32::ZERO, ..payload.clone() }.root().0)
 }

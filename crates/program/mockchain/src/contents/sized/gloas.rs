@@ -1,4 +1,4 @@
-//! Blocks of Gloas. Compiled once for each preset; the parent imports the preset's containers as `sized`.
+//! Builds and decodes Gloas blocks. This file is compiled once per preset: the parent module imports the preset's containers as `sized`.
 
 use eth::{Container, DecodeError, Fork, Proposal, Root};
 
@@ -77,7 +77,7 @@ pub(in crate::contents) fn content(block_ssz: &[u8]) -> Result<Content, DecodeEr
     })
 }
 
-/// An attestation has the same bytes as before Gloas, and another root.
+/// Converts a pre-Gloas attestation to the Gloas type, which has the same SSZ bytes but a different root.
 fn hashed_anew(attestation: SameBytes) -> Attestation {
     Attestation::from_ssz(&attestation.to_ssz()).expect("the bytes are the same")
 }

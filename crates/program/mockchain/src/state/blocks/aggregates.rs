@@ -12,19 +12,19 @@ use super::super::ChainState;
 use super::super::message::Claim;
 use super::BlockChecks;
 
-/// The attestations in a block.
+/// The attesters that a block's attestations cover, grouped for finality and rewards.
 #[derive(Default)]
 pub(super) struct Votes {
     /// The validators that attested to the correct target of an epoch.
     pub(super) targets: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
-    /// Those of them who attested in the slot before, to the correct head.
+    /// The validators that attested in the previous slot, to the correct target and head.
     pub(super) heads: Vec<ValidatorIndex>,
-    /// All attesters, with the slot.
+    /// All included attesters, each with its attestation's slot.
     pub(super) included: Vec<(Slot, ValidatorIndex)>,
 }
 
 impl ChainState {
-    /// The attestations in a block (`process_attestation`), or the first invalid attestation.
+    /// Validates a block's attestations (`process_attestation`) and returns their attesters. Fails at the first invalid attestation.
     pub(super) fn check_aggregates(
         &self,
         slot: Slot,
@@ -69,7 +69,7 @@ impl ChainState {
         votes.included.extend(voters.into_iter().map(|voter| (aggregate.data.slot, voter)));
     }
 
-    /// Whether a block of that slot may include the attestation, the state before it being `finality`.
+    /// Whether a block in `slot` may include the attestation. `finality` holds the checkpoints of the block's pre-state.
     pub(in crate::state) fn may_include(
         &self,
         slot: Slot,
@@ -98,7 +98,8 @@ impl ChainState {
         })
     }
 
-    /// The validators whose bits are set. None unless there is a bit for each member and an attester in each committee.
+    /// Returns the validators whose bits are set. `None` unless there is exactly one bit per member, and at least one attester per
+    /// committee.
     pub(in crate::state) fn voters(&self, aggregate: &Aggregate) -> Option<Vec<ValidatorIndex>> {
         let committees = self.committees(aggregate.data.slot);
         let mut bits = aggregate.bits.iter();

@@ -1,4 +1,4 @@
-//! Validates a block's payload, or since Gloas the bid for one and the payload attestations for the slot before.
+//! Validates a block's payload or, since Gloas, its payload bid and the payload attestations for the previous slot.
 
 use eth::containers::gloas::SignedExecutionPayloadBid;
 use eth::{Address, Container, DomainType, Fork, Root, Slot, signing_root};
@@ -11,7 +11,7 @@ use super::super::ChainState;
 use super::super::message::Claim;
 use super::BlockChecks;
 
-/// What a valid block says of payloads.
+/// The payload-related data extracted from a valid block.
 pub(super) struct PayloadPart {
     pub(super) parent: ExecutionBlock,
     pub(super) own: ExecutionBlock,
@@ -53,7 +53,7 @@ impl ChainState {
         }
     }
 
-    /// The only valid payload of a slot on an execution block, apart from the fee recipient.
+    /// Returns the only valid payload, apart from its fee recipient, that can extend the execution block `built_on` in `slot`.
     pub(in crate::state) fn payload_on(
         &self,
         built_on: ExecutionBlock,
@@ -71,8 +71,8 @@ impl ChainState {
         }
     }
 
-    /// `process_execution_payload_bid`: the payload may build on the parent's payload, if that has come, or on the one
-    /// before.
+    /// Validates a bid, like `process_execution_payload_bid`. The payload may build on the parent block's payload, if that has arrived, or
+    /// on the preceding payload.
     fn check_bid(
         &self,
         slot: Slot,
@@ -108,12 +108,12 @@ impl ChainState {
         })
     }
 
-    /// The domain of a builder's signature in a slot, and of a proposer's over the payload that it built itself.
+    /// Returns the signing domain for builders in `slot`. A proposer also uses it to sign a self-built payload.
     pub(in crate::state) fn builder_domain(&self, slot: Slot) -> eth::Domain {
         self.spec.domain(DomainType::BeaconBuilder, self.spec.epoch_of(slot))
     }
 
-    /// `process_payload_attestation`. Returns the seats that attested.
+    /// Validates a block's payload attestations (`process_payload_attestation`). Returns the committee positions that attested.
     fn check_payload_votes(
         &self,
         slot: Slot,

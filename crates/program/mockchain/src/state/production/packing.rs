@@ -37,7 +37,7 @@ impl ChainState {
         waiting
     }
 
-    /// The sync committee's signatures of the slot before, for the parent.
+    /// Aggregates the previous slot's sync committee signatures over the parent block.
     pub(super) fn waiting_sync(&self, slot: Slot, parent: &Block) -> SyncSignature {
         let committee = self.schedule.sync_committee(self.spec.epoch_of(slot));
         let before = Slot(slot.0.saturating_sub(1));

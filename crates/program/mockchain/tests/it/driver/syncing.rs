@@ -52,7 +52,7 @@ impl Driver {
         SyncCommitteeContribution::from_json(self.spec.preset, json.as_bytes()).expect("a contribution")
     }
 
-    /// Members of a subcommittee, seat by seat.
+    /// Returns a subcommittee's members, by position.
     pub(crate) fn subcommittee(&self, slot: u64, part: u64) -> Vec<ValidatorIndex> {
         let positions = self.chain.sync_committee(Slot(slot));
         let size = positions.len() / 4;
@@ -99,7 +99,7 @@ impl Driver {
         }
     }
 
-    /// A contribution of these seats of a subcommittee, made without the chain.
+    /// Builds a contribution signed by these subcommittee positions, without requesting it from the chain.
     pub(crate) fn made_up(
         &self,
         slot: u64,

@@ -38,7 +38,7 @@ impl Endpoint {
         endpoint
     }
 
-    /// The validators of each request that is due, which the endpoint answers so.
+    /// Sends the requests that are due, each of which gets `response`. Returns the validators in each request.
     fn responses(&mut self, response: Result<(), Problem>) -> Vec<Vec<u64>> {
         let mut requests = Vec::new();
         for (batch, subscriptions) in self.sent.due(&self.wanted, &self.spec) {

@@ -10,8 +10,8 @@ const EXIT: SignedVoluntaryExit = SignedVoluntaryExit {
     signature: SignatureBytes([9; 96]),
 };
 
-/// A node that has just started, whose beacon node reports this status and answers exits with this code. The channel counts the
-/// requests to the pool of exits.
+/// A node that has just started, whose beacon node reports this status and responds to exits with this code. The channel counts the
+/// requests to the exit pool.
 async fn started(
     store: &ExitStore,
     status: &'static str,
@@ -43,7 +43,7 @@ async fn a_refused_exit_is_offered_across_restarts_and_reorganisations_until_its
     assert_eq!(chain.status().read(|state| state.exits.all())[&KEYS[0]].outcome, Some(Outcome::Refused));
     for (status, code, expected) in [
         ("pending_queued", 400, 0),
-        // After a refusal the node reads the pool, which has the same route.
+        // After a rejection the node reads the pool, which has the same route.
         ("active_ongoing", 400, 2),
         // A busy beacon node gets the exit once more.
         ("active_ongoing", 503, 2),

@@ -1,4 +1,4 @@
-//! A node that has just started knows no earlier answer, so it believes no single empty one.
+//! Tests that a node that has just started, and so has no earlier response, does not trust a single empty response.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What the node asks and tells beacon nodes from Gloas on.
+//! Tests of the node's queries and submissions to beacon nodes from Gloas on.
 
 use std::sync::Mutex;
 
@@ -15,7 +15,7 @@ use super::*;
 /// The requests that a beacon node got: method and path.
 type Requests = Arc<Mutex<Vec<String>>>;
 
-/// A chain of Gloas whose beacon node gives this answer to each request, by its query and number.
+/// Creates a client for a Gloas chain whose beacon node responds with `reply`, given each request's query string and sequence number.
 async fn chain_of_gloas(
     reply: impl Fn(&str, usize) -> axum::response::Response + Send + Sync + 'static,
 ) -> (ChainClient, Requests) {
@@ -78,7 +78,7 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
     assert_eq!(requests.lock().expect("no panic")[0], "POST /eth/v4/validator/blocks/5");
 }
 
-/// The beacon node sees no block first, then says that it is too early to tell, then has the block without the payload.
+/// The beacon node first sees no block, then responds that it is too early, and then has the block without the payload.
 #[tokio::test]
 async fn each_response_about_a_payload_goes_to_the_engine_as_it_is() {
     let (chain, requests) = chain_of_gloas(|query, number| {

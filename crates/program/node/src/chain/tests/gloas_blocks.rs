@@ -1,4 +1,4 @@
-//! What the node tells a beacon node about its builders, and that no builder costs the block (Gloas).
+//! Tests of the builder configuration that the node sends to a beacon node, and that no builder can cause a missed block (Gloas).
 
 use axum::body::Bytes;
 use axum::routing::post;
@@ -12,10 +12,10 @@ use crate::chain::gloas_block::Bids;
 
 const SLOT: Slot = Slot(5);
 const TRUSTED_GWEI: u64 = 70;
-/// The index of the builder whose bid a beacon node takes if it asks no builder.
+/// The index of the builder whose bid a beacon node uses if it queries no builder directly.
 const PUBLIC: u64 = 9;
 
-/// What a beacon node does when it is told to ask the listed builder.
+/// How a beacon node behaves when a block request lists a builder to query.
 #[derive(Clone, Copy, Debug)]
 enum Habit {
     Responds,

@@ -4,7 +4,8 @@ use beacon::api::Syncing;
 
 use super::*;
 
-/// The beacon node knows so many of the validators. One attests in epoch 2, none in epoch 3, and the answer for epoch 4 lacks one.
+/// Creates a client whose beacon node knows this many of the validators. One attests in epoch 2, none in epoch 3, and the response for
+/// epoch 4 omits one.
 async fn knowing(validators: usize) -> ChainClient {
     let record = |index: usize| json!({ "index": index.to_string(), "balance": "1", "status": "active_ongoing", "validator": { "pubkey": KEYS[index] } });
     let entry = |index: &str, is_live: bool| json!({ "index": index, "is_live": is_live });

@@ -1,4 +1,4 @@
-//! Several beacon nodes, of which some hang, flood, flap or answer without end.
+//! Tests with several beacon nodes, some of which hang, flood, flap or send endless responses.
 
 use std::convert::Infallible;
 
@@ -17,14 +17,14 @@ const EVENTS: &str = "/eth/v1/events";
 const DATA: &str = "/eth/v1/validator/attestation_data";
 const FEES: &str = "/eth/v1/validator/prepare_beacon_proposer";
 
-/// A beacon node, with the paths that it was asked for.
+/// A mock beacon node, with the paths that were requested from it.
 struct Endpoint {
     url: url::Url,
     requested: Arc<Mutex<Vec<String>>>,
 }
 
 impl Endpoint {
-    /// It gives these answers. Where there is none, it hangs.
+    /// Starts a beacon node that responds with `reply`, and hangs where that returns `None`.
     async fn start(reply: impl Fn(&str) -> Option<Response> + Send + Sync + 'static) -> Endpoint {
         let (requests, reply) = (Arc::new(Mutex::new(Vec::new())), Arc::new(reply));
         let noted = Arc::clone(&requests);
@@ -61,7 +61,7 @@ fn announcing(slots: std::ops::RangeInclusive<u64>) -> Option<Response> {
     Some(Body::from_stream(events.chain(stream::pending())).into_response())
 }
 
-/// The answers of a sound Prysm whose head is in slot 5.
+/// The responses of a healthy Prysm whose head is in slot 5.
 fn sound(path: &str) -> Option<Response> {
     match path {
         SYNCING => data(json!({ "head_slot": "5", "sync_distance": "0", "is_syncing": false })),

@@ -20,7 +20,7 @@ fn listed(statuses: [&str; 2]) -> Value {
     json!({ "data": [entry(0, KEYS[0], statuses[0]), entry(1, KEYS[1], statuses[1])] })
 }
 
-/// A beacon node at which every validator that is asked for attests in the last slot of each epoch and is in the sync committee.
+/// A beacon node at which every requested validator attests in the last slot of each epoch and is in the sync committee.
 fn with_duties() -> Router {
     let attesters = |Path(epoch): Path<u64>, Json(requested): Json<Vec<ValidatorIndex>>| async move {
         let slot = Slot(8 * epoch + 7);
@@ -69,7 +69,7 @@ async fn duties_wait_for_the_list_of_validators_only_while_no_index_is_known() {
     until(async || !chain.known_indices().is_empty()).await;
     assert_eq!(queries.load(Ordering::SeqCst), 1, "one query outlasts the requests for duties");
 
-    // The second query gets no answer for now.
+    // The second query gets no response for now.
     for epoch in 3..6 {
         assert_eq!(attesters(&chain, Epoch(epoch)).await, Some(2));
     }
