@@ -1,4 +1,4 @@
-//! What a command needs before its own work: a runtime and a log.
+//! Sets up the async runtime and logging for a command.
 
 use anyhow::Context;
 use tokio::runtime::Runtime;
@@ -6,12 +6,12 @@ use tokio::runtime::Runtime;
 use crate::arguments::{Log, LogColor, LogFormat};
 use crate::errors::wrong_usage;
 
-/// A runtime with one thread for each processor.
+/// Creates a tokio runtime with one worker thread per CPU.
 pub(crate) fn runtime() -> anyhow::Result<Runtime> {
     Runtime::new().context("cannot start the async runtime")
 }
 
-/// Starts the log with these flags.
+/// Initialises logging from the log flags.
 pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counters> {
     telemetry::logging::check_level(&log.log_level).map_err(wrong_usage)?;
     let options = telemetry::logging::Options {
@@ -30,7 +30,8 @@ pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counter
     Ok(telemetry::logging::start(&options, log.log_output_path.as_deref())?)
 }
 
-/// Logs only errors between the lines of progress, unless a level is given.
+/// Returns the log flags for a command that prints progress. The default level `info` becomes `error`, so that log lines do not clutter the
+/// output.
 pub(crate) fn terminal_log(log: &Log) -> Log {
     let is_default = log.log_level == "info";
     Log { log_level: if is_default { "error".to_owned() } else { log.log_level.clone() }, ..log.clone() }

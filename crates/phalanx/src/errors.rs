@@ -1,4 +1,4 @@
-//! Turns a command's error into its cause and its remedies, and prints them as cargo does.
+//! Extracts the cause and the help text from a command's error, and prints them in cargo's `error:` and `help:` format.
 
 use std::error::Error;
 use std::io;
@@ -7,17 +7,17 @@ use error_help::{Explain, Explanation};
 
 use crate::terminal::one_line;
 
-/// A wrong flag or setting. It ends the program with code 2.
+/// An error caused by an invalid flag or setting. The program exits with code 2.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct WrongUsage(pub(crate) Explanation);
 
-/// Makes a [`WrongUsage`].
+/// Creates a [`WrongUsage`] error.
 pub(crate) fn wrong_usage(why: impl Into<Explanation>) -> anyhow::Error {
     WrongUsage(why.into()).into()
 }
 
-/// Adds a remedy to the error of a result.
+/// Extension trait that adds a `help:` line to a result's error.
 pub(crate) trait Help<T> {
     fn help(self, help: impl Into<String>) -> anyhow::Result<T>;
 }
@@ -28,7 +28,7 @@ impl<T> Help<T> for anyhow::Result<T> {
     }
 }
 
-/// The error with all that has led to it.
+/// Converts an error and its chain of sources into one `Explanation`.
 pub(crate) fn explain(error: &anyhow::Error) -> Explanation {
     let mut explanation = explain_alone(error.as_ref());
     for source in error.chain().skip(1) {
@@ -37,7 +37,8 @@ pub(crate) fn explain(error: &anyhow::Error) -> Explanation {
     explanation
 }
 
-/// The standard `Error` trait has no place for help text, so each type that has some is listed here. `cargo xtask tidy` checks the list.
+/// Explains a single error, ignoring its sources. The standard `Error` trait cannot carry help text, so every error type that has some is
+/// listed here. `cargo xtask tidy` checks the list.
 fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
     fn of<T: Explain + Error + 'static>(error: &(dyn Error + 'static)) -> Option<Explanation> {
         error.downcast_ref().map(T::explain)
@@ -76,17 +77,18 @@ fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
         .unwrap_or_else(|| Explanation::new(error.to_string()))
 }
 
-/// An error with its causes and its remedies on one line, for a warning, the log or a table.
+/// Formats an error with its causes and help text on one line, for use in a warning, the log or a table.
 pub(crate) fn in_full(error: &anyhow::Error) -> String {
     one_line(&explain(error).to_string())
 }
 
-/// One line for what has happened, and one for each remedy. No text of a user or a peer can add a line.
+/// Formats an error as one `error:` line followed by its `help:` lines. Control characters are escaped, so text from a user or a peer
+/// cannot inject a line.
 pub(crate) fn lines(error: &Explanation) -> String {
     with_help_lines(format!("error: {}", one_line(&error.cause)), &error.help_lines)
 }
 
-/// Adds a line for each remedy to a finished message.
+/// Appends `help:` lines to an already formatted message.
 pub(crate) fn with_help_lines(mut message: String, help_lines: &[String]) -> String {
     for help in help_lines {
         message.push_str(&format!("\nhelp: {}", one_line(help)));
@@ -94,7 +96,7 @@ pub(crate) fn with_help_lines(mut message: String, help_lines: &[String]) -> Str
     message
 }
 
-/// Prints an error after which the command goes on, or chooses its own exit code.
+/// Prints an error to stderr, for commands that continue afterwards or choose their own exit code.
 pub(crate) fn print(error: &anyhow::Error) {
     eprintln!("{}", lines(&explain(error)));
 }

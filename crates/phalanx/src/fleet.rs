@@ -1,4 +1,5 @@
-//! A fleet: a directory with the directories of many nodes, their common settings, and the ports of each (docs/operate/fleet.md).
+//! A fleet is a directory that holds the data directories of many nodes, their shared settings, and their port assignments
+//! (docs/operate/fleet.md).
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -10,13 +11,13 @@ use cluster::NodePublicKey;
 use error_help::Explanation;
 use store::{cluster_files, directory, names};
 
-/// The settings of all nodes. This file makes a directory a fleet.
+/// The file with the settings shared by all nodes. Its presence makes a directory a fleet.
 pub(crate) const SETTINGS: &str = "fleet.toml";
 
-/// The number of each cluster by its name, from which its ports follow.
+/// The file that maps each cluster's name to a number, from which the node's ports are derived.
 const PORTS: &str = "fleet-ports.json";
 
-/// The directory with the directories of clusters that `fleet remove` has removed.
+/// The subdirectory into which `fleet remove` moves the data directories of removed clusters.
 const REMOVED: &str = ".removed";
 
 pub(crate) const MOST_CLUSTERS: u16 = 999;
@@ -24,13 +25,13 @@ const NAME_CHARACTERS: usize = 40;
 
 pub(crate) struct Fleet(PathBuf);
 
-/// A cluster's node in a fleet.
+/// One node in a fleet, identified by the name of its cluster.
 pub(crate) struct Member {
     pub(crate) name: String,
     pub(crate) directory: PathBuf,
 }
 
-/// The addresses of a node in a fleet.
+/// The P2P, monitoring and validator API ports of a node in a fleet. All three are derived from the cluster's number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ports(u16);
 
@@ -43,7 +44,7 @@ impl Ports {
         self.0
     }
 
-    /// The three ports among which this one is.
+    /// Returns the set of fleet ports that contains `port`, if any.
     pub(crate) fn around(port: u16) -> Option<Ports> {
         if (21_000..24_000).contains(&port) { Ports::numbered(port % 1_000) } else { None }
     }
@@ -67,12 +68,12 @@ impl Ports {
 }
 
 impl Member {
-    /// The node's identity. `None` before its set-up, or if its key cannot be read.
+    /// Returns the node's identity key. `None` before setup, or if the key cannot be read.
     pub(crate) fn identity(&self) -> Option<NodePublicKey> {
         Some(cluster_files::load_key(&self.directory.join(names::PRIVATE_KEY)).ok()?.public_key())
     }
 
-    /// Whether the list of ports still has the cluster, and its directory is gone.
+    /// Returns true if the cluster is still in the port list but its directory is gone.
     pub(crate) fn is_missing(&self) -> bool {
         matches!(self.directory.try_exists(), Ok(false))
     }
@@ -92,7 +93,7 @@ impl Fleet {
         Ok(Fleet(path.to_owned()))
     }
 
-    /// The fleet that has the node with this directory, and the name of its cluster there.
+    /// Returns the fleet that contains this node directory, if any, and the cluster's name in that fleet.
     pub(crate) fn around(node: &Path) -> Option<(Fleet, String)> {
         let node = std::path::absolute(node).ok()?;
         // The default directory of a single node may lie anywhere.
@@ -113,7 +114,8 @@ impl Fleet {
         Member { name: name.to_owned(), directory: self.0.join(name) }
     }
 
-    /// All clusters that have ports, or a directory with a file of a node, by name. With `named` only those.
+    /// Returns the fleet's members, sorted by name: every cluster that has ports assigned or a directory with node files. If `named` is not
+    /// empty, returns only those clusters.
     pub(crate) fn members(&self, named: &[String]) -> anyhow::Result<Vec<Member>> {
         let ports = self.ports()?;
         let mut members = Vec::new();
@@ -158,7 +160,8 @@ impl Fleet {
         Ok(numbers.into_iter().map(|(name, number)| (name, Ports(number))).collect())
     }
 
-    /// Ends a membership, and frees its ports. Nobody can make key shares again, so the directory is only moved. Returns its new place.
+    /// Removes a member from the fleet and frees its ports. Key shares cannot be recreated, so the directory is moved rather than deleted.
+    /// Returns its new path.
     pub(crate) fn remove(&self, member: &Member) -> anyhow::Result<Option<PathBuf>> {
         let _claim = self.claim()?;
         let mut all = self.ports()?;
@@ -180,7 +183,7 @@ impl Fleet {
         Ok(moved_to)
     }
 
-    /// Whether [`Fleet::remove`] may have moved a directory of this name away. If its archive cannot be read, it may have moved any.
+    /// Returns true if [`Fleet::remove`] may have archived a directory with this name. Also true if the archive cannot be read.
     pub(crate) fn has_removed(&self, name: &str) -> bool {
         let is_of_name = |entry: fs::DirEntry| {
             entry.file_name().to_string_lossy().rsplit_once('-').is_some_and(|(its, _time)| its == name)
@@ -191,7 +194,7 @@ impl Fleet {
         }
     }
 
-    /// Keeps other commands from changing the list of ports, until the file is closed.
+    /// Locks the port list against changes by other commands, until the returned file is closed.
     pub(crate) fn claim(&self) -> anyhow::Result<File> {
         let claim = File::open(&self.0)
             .with_context(|| format!("cannot read the fleet directory {}", self.0.display()))?;
@@ -206,7 +209,7 @@ impl Fleet {
     }
 }
 
-/// A cluster's name becomes that of a directory and of a service.
+/// Checks that a cluster name is safe to use as a directory name and a service name.
 pub(crate) fn require_name(name: &str) -> anyhow::Result<()> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
     ensure!(
@@ -220,7 +223,7 @@ pub(crate) fn require_name(name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What is wrong with a directory that has the key of another.
+/// Returns the error message for a directory that has the same identity key as the member `other`.
 pub(crate) fn same_key(other: &str) -> String {
     format!(
         "this directory has the same private key as {other}, and running two nodes with one key puts the stake at risk. Move one of \

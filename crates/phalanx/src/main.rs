@@ -4,26 +4,26 @@
 //!   phalanx up             ──► a running node, from an invitation
 //!   phalanx create cluster ──► node directories ──► phalanx run (one for each node) ◄── validator client
 //!   phalanx dkg            ──► the same directories, from a key ceremony of all operators
-//!   phalanx suggest …      ──► phalanx approve (at the others) ──► the running nodes change the cluster
-//!   phalanx edit …         ──► new directories for a running cluster that changes
-//!   phalanx create dkg     ──► definition of a key ceremony ──► phalanx cluster …: sign, verify, show
-//!   phalanx check          ──► what a node needs, examined
+//!   phalanx suggest …      ──► phalanx approve (by the other operators) ──► the running nodes change the cluster
+//!   phalanx edit …         ──► new node directories, for a change to a running cluster
+//!   phalanx create dkg     ──► cluster definition for a key ceremony ──► phalanx cluster …: sign, verify, show
+//!   phalanx check          ──► a report on the node's requirements
 //!   phalanx backup         ──► one encrypted file ──► phalanx restore
-//!   phalanx fleet …        ──► these commands at the nodes of many clusters
-//!   phalanx slashing …     ──► the slashing ledger of one node
-//!   phalanx replay …       ──► the recorded inputs of one node, step by step
+//!   phalanx fleet …        ──► the same commands, across the nodes of many clusters
+//!   phalanx slashing …     ──► one node's slashing ledger
+//!   phalanx replay …       ──► one node's recorded inputs, step by step
 //!   phalanx validators     ──► each validator's stage; unsigned transactions for the owner's wallet
-//!   phalanx exit …         ──► exits of validators, when enough operators sign
-//!   phalanx deposit …      ──► further deposits, when enough operators sign
-//!   phalanx fee-recipient … ─► other fee recipients and gas limits, when enough operators sign
-//!   phalanx combine        ──► the validators' whole keys, to end a cluster
+//!   phalanx exit …         ──► validator exits, once enough operators sign
+//!   phalanx deposit …      ──► additional deposits, once enough operators sign
+//!   phalanx fee-recipient … ─► new fee recipients and gas limits, once enough operators sign
+//!   phalanx combine        ──► the validators' full private keys, to dissolve a cluster
 //!   phalanx devnet         ──► a complete cluster on an embedded chain
-//!   phalanx rehearsal …    ──► a cluster to practise with, or its chain alone
+//!   phalanx rehearsal …    ──► a cluster to practise with, or only its chain
 //! ```
 //!
-//! **Never here:** what a node does (`node`), what a cluster is (`cluster`). This crate parses arguments, talks to the operator
-//! and sets exit codes: 0 success, 1 failure, 2 wrong usage or a wrong setting, an unreadable file for `phalanx cluster verify`, or the
-//! start of a node that has left its cluster.
+//! **Never here:** node behaviour (`node`), or the cluster's data model (`cluster`). This crate parses arguments, interacts with the
+//! operator and sets the exit code: 0 for success, 1 for failure, and 2 for a usage error, an invalid setting, a file that `phalanx cluster
+//! verify` cannot read, or starting a node that has left its cluster.
 
 #![deny(unsafe_code)]
 #![allow(
@@ -100,7 +100,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// The packaged service does not restart the program after this code.
+/// The exit code for errors that the operator has to fix. The packaged service does not restart the program after this code.
 const NEEDS_OPERATOR: u8 = 2;
 
 fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
@@ -116,7 +116,7 @@ fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
     if is_final { ExitCode::from(NEEDS_OPERATOR) } else { ExitCode::FAILURE }
 }
 
-/// clap lays out its own errors, with the usage.
+/// Prints a clap usage error, normally in clap's own layout with the usage text, and returns the exit code.
 fn end_with_usage(usage: &clap::Error, settings: &Settings) -> ExitCode {
     let mut error = Explanation::new(settings::in_short(usage));
     error.help_lines.extend(settings.help_for_missing_beacon_node(usage));

@@ -1,6 +1,6 @@
-//! Names the files of root in the directory of a node that belongs to another user, as `sudo` leaves them.
+//! Warns about root-owned files in a data directory that belongs to another user. Running a command with `sudo` leaves such files behind.
 //!
-//! Root does not give them away unasked, least of all through a directory that another user can change meanwhile.
+//! Their owner is not changed automatically, especially since the other user could modify the directory while root works in it.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
@@ -11,10 +11,11 @@ use store::{DataDirectory, names};
 
 use crate::settings::Settings;
 
-/// How many entries are looked at. A node with 10,000 validators has about 20,000.
+/// The maximum number of directory entries to check. A node with 10,000 validators has about 20,000.
 const MOST_ENTRIES: usize = 100_000;
 
-/// The warning for the start of a node, before it has written anything.
+/// Returns the ownership warning for a node that is about to start: either it runs as root in another user's directory, or root-owned files
+/// already exist.
 pub(crate) fn before_start(settings: &Settings) -> Option<String> {
     let directory = settings.path("data-dir")?;
     let user = match owner(&directory) {
@@ -31,7 +32,7 @@ pub(crate) fn before_start(settings: &Settings) -> Option<String> {
     as_root.or_else(|| of_files(settings))
 }
 
-/// The warning about the files that are there now.
+/// Returns a warning if the node's user cannot access some of the node's files because root owns them.
 pub(crate) fn of_files(settings: &Settings) -> Option<String> {
     let directory = settings.path("data-dir")?;
     let owner = owner(&directory)?;
@@ -64,17 +65,17 @@ pub(crate) fn of_files(settings: &Settings) -> Option<String> {
     ))
 }
 
-/// The owner of the nearest directory above this path that is not root's.
+/// Returns the user ID that owns `path`, or its nearest ancestor that is not owned by root.
 pub(crate) fn nearest_user(path: &Path) -> Option<u32> {
     std::path::absolute(path).ok()?.ancestors().find_map(owner).map(|owner| owner.uid())
 }
 
-/// A directory's owner and group, unless it is root's.
+/// Returns a directory's metadata, for its owner and group, or `None` if root owns it.
 fn owner(directory: &Path) -> Option<Metadata> {
     directory.metadata().ok().filter(|directory| directory.uid() != 0)
 }
 
-/// Whether this often lies in a node's directory without being the node's.
+/// Returns true for entries that are common in a data directory but that the node does not use: `lost+found` and `.age` files.
 fn is_foreign(path: &Path) -> bool {
     path.ends_with("lost+found") || path.extension() == Some("age".as_ref())
 }

@@ -1,7 +1,7 @@
-//! The one passphrase of a node's keystores: from a file, a systemd credential or the terminal, in this order.
+//! Obtains the single passphrase for a node's keystores from a file, a systemd credential or the terminal, in that order.
 //!
-//! It is never in an argument, a variable or any output. What cannot be read twice is kept for the life of the process, and goes
-//! through a pipe to the program that replaces it.
+//! The passphrase never appears in an argument, an environment variable or any output. If its source cannot be read twice, it is cached for
+//! the lifetime of the process, and passed through a pipe when the process restarts itself.
 
 #![allow(unsafe_code, reason = "the terminal and inherited descriptors are used through the C library")]
 
@@ -22,10 +22,11 @@ use crate::errors::Help;
 /// The name of the systemd credential.
 const CREDENTIAL: &str = "validator-keys-password";
 
-/// Tells a restarted program the id of its process and the descriptor of the pipe. Its children inherit it, and have other ids.
+/// The environment variable that gives a restarted program its process ID and the passphrase pipe's descriptor. Child processes inherit the
+/// variable, but ignore it because their IDs differ.
 const PIPE: &str = "_PHALANX_PASSPHRASE_PIPE";
 
-/// The longest passphrase that is kept. A terminal takes no longer line, and any pipe holds it without a reader.
+/// The maximum length of a cached passphrase. A terminal accepts no longer line, and any pipe can buffer this much without a reader.
 const MAX_BYTES: usize = 4_096;
 
 /// A new passphrase with fewer characters gets a warning.
@@ -34,8 +35,8 @@ const ADVISED_LENGTH: usize = 12;
 const ATTEMPTS: usize = 3;
 const CONTROL_C: u8 = 3;
 
-/// The passphrase to read the keystores of a directory. It is asked for only if none of them has a password file, so that one lost
-/// file does not leave an unattended node waiting.
+/// Returns the passphrase for reading the keystores in a directory. Prompts only if no keystore has a password file, so that one lost file
+/// does not leave an unattended node waiting for input.
 pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Result<Option<Passphrase>> {
     if let Some(passphrase) = at_hand(file)? {
         return Ok(Some(passphrase));
@@ -62,7 +63,8 @@ pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Re
     bail!("wrong passphrase for the keystores in {} ({ATTEMPTS} attempts)", directory.display())
 }
 
-/// The same for one of several directories: a passphrase that was typed for another one counts only if it opens this one too.
+/// Like `for_keystores`, for a command that reads several directories. A passphrase typed for an earlier directory is reused only if it
+/// also opens this one.
 pub(crate) fn for_further_keystores(
     directory: &Path,
     file: Option<&Path>,
@@ -76,7 +78,8 @@ pub(crate) fn for_further_keystores(
     for_keystores(directory, file)
 }
 
-/// The passphrase to write keystores with; `None` if each is to get a password file. `requests` has the operator choose one.
+/// Returns the passphrase for encrypting new keystores, or `None` if each keystore should get a password file. If `requests` is true,
+/// prompts the operator to choose one.
 pub(crate) fn for_new_keystores(file: Option<&Path>, requests: bool) -> anyhow::Result<Option<Passphrase>> {
     if let Some(source) = source(file)
         && requests
@@ -102,7 +105,7 @@ pub(crate) fn for_new_keystores(file: Option<&Path>, requests: bool) -> anyhow::
     Ok(passphrase)
 }
 
-/// The passphrase that is there without a question.
+/// Returns the passphrase if it is available without prompting: from the file, the systemd credential or the cache.
 pub(crate) fn at_hand(file: Option<&Path>) -> anyhow::Result<Option<Passphrase>> {
     let known = kept().clone();
     Ok(match source(file) {
@@ -113,17 +116,17 @@ pub(crate) fn at_hand(file: Option<&Path>) -> anyhow::Result<Option<Passphrase>>
     })
 }
 
-/// Whether a person can be asked.
+/// Returns true if a terminal is available for prompting the operator.
 pub(crate) fn can_prompt() -> bool {
     Terminal::open().is_some()
 }
 
-/// Has the operator type a new passphrase twice. `flag` is the way without a terminal.
+/// Prompts the operator twice for a new keystore passphrase. If there is no terminal, the error suggests using `flag` instead.
 pub(crate) fn choose(flag: &str) -> anyhow::Result<Passphrase> {
     choose_for("the keystores", flag)
 }
 
-/// The same for something else than keystores.
+/// Prompts the operator twice for a new passphrase that protects `what`. If there is no terminal, the error suggests using `flag` instead.
 pub(crate) fn choose_for(what: &str, flag: &str) -> anyhow::Result<Passphrase> {
     let terminal = Terminal::require(flag)?;
     for _ in 0..ATTEMPTS {
@@ -139,7 +142,7 @@ pub(crate) fn choose_for(what: &str, flag: &str) -> anyhow::Result<Passphrase> {
     bail!("no passphrase was set, so nothing was changed")
 }
 
-/// Asks for a passphrase until `open` takes one. `None` if it takes none of a few.
+/// Prompts for a passphrase until `open` accepts one. Returns `None` after `ATTEMPTS` wrong passphrases.
 pub(crate) fn prompt_until<T>(
     what: &str,
     flag: &str,
@@ -155,7 +158,7 @@ pub(crate) fn prompt_until<T>(
     Ok(None)
 }
 
-/// Refuses a new passphrase that is empty, and warns of one that is weak or may not be what was meant.
+/// Validates a new passphrase. Rejects an empty one, and warns if it is short or has whitespace that may be unintended.
 pub(crate) fn accept_new(passphrase: Passphrase) -> anyhow::Result<Passphrase> {
     let place = passphrase.file().map(|file| format!(" in {}", file.display())).unwrap_or_default();
     ensure!(
@@ -177,7 +180,7 @@ pub(crate) fn accept_new(passphrase: Passphrase) -> anyhow::Result<Passphrase> {
     Ok(passphrase)
 }
 
-/// Lets the program that replaces this process have a passphrase that it could not get again.
+/// Passes the cached passphrase, if any, through a pipe to the program that will replace this process and could not otherwise obtain it.
 pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()> {
     command.env_remove(PIPE);
     let Some(passphrase) = kept().clone() else { return Ok(()) };
@@ -194,7 +197,7 @@ pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()>
     Ok(())
 }
 
-/// The passphrase of the program that this one has replaced.
+/// Reads the passphrase that `hand_on` passed before this process restarted itself. `variable` is the value of `PIPE`.
 fn handed_on(variable: String) -> Option<Passphrase> {
     let descriptor: RawFd = variable.strip_prefix(&format!("{}:", std::process::id()))?.parse().ok()?;
     if descriptor <= 2 {
@@ -226,7 +229,7 @@ fn source(file: Option<&Path>) -> Option<PathBuf> {
     file.map(Path::to_owned).or_else(|| credential().filter(|path| path.is_absolute() && path.exists()))
 }
 
-/// The terminal of a person who has started this program. Standard input may be an invitation or a list.
+/// The controlling terminal (`/dev/tty`), for passphrase prompts. Stdin is not used, because it may carry an invitation or a list.
 struct Terminal(File);
 
 impl Terminal {
@@ -236,7 +239,7 @@ impl Terminal {
             return None;
         }
         let file = OpenOptions::new().read(true).write(true).open("/dev/tty").ok()?;
-        // SAFETY: these calls touch no memory. A job in the background would be stopped at its question.
+        // SAFETY: these calls touch no memory. A background job would be stopped when it prompts.
         let is_in_foreground = unsafe { libc::tcgetpgrp(file.as_raw_fd()) == libc::getpgrp() };
         if is_in_foreground { Some(Terminal(file)) } else { None }
     }
@@ -247,7 +250,7 @@ impl Terminal {
             .help(format!("put the passphrase in a file and pass it with {flag}"))
     }
 
-    /// Reads a line without showing it.
+    /// Shows the prompt and reads a line with echo turned off.
     fn prompt(&self, prompt: &str) -> anyhow::Result<Passphrase> {
         let mut bytes = Zeroizing::new(vec![0; MAX_BYTES]);
         let length = self.read_unseen(prompt, &mut bytes).context("cannot prompt for the passphrase")?;

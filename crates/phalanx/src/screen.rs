@@ -1,4 +1,4 @@
-//! Grades and tables for the screens of `status` and `check`.
+//! Severity labels and table layout for the output of `phalanx status` and `phalanx check`.
 
 use std::fmt;
 use std::io::IsTerminal;
@@ -7,7 +7,7 @@ use clap::builder::styling::{AnsiColor, Style};
 
 use crate::terminal::one_line;
 
-/// The label at the start of a line, the worst first. It is four columns wide.
+/// The severity label at the start of an output line, ordered worst first. Each label is four columns wide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Grade {
     Fail,
@@ -40,7 +40,7 @@ fn has_colour() -> bool {
         && std::env::var_os("TERM").is_some_and(|name| name != "dumb")
 }
 
-/// The rows as a table, with control characters escaped. The columns at the positions in `right` are aligned to the right.
+/// Formats the rows as a table, with control characters escaped. The columns whose indices are in `right` are right-aligned.
 pub(crate) fn columns<const N: usize>(rows: &[[String; N]], right: &[usize]) -> String {
     let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(|cell| one_line(cell))).collect();
     let widths: [usize; N] =

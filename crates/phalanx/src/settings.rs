@@ -1,4 +1,5 @@
-//! The one place where settings are read. For each flag of the command, the first of these that has a value counts:
+//! Resolves a command's settings. No other module reads them from their sources. Each flag gets its value from the first source that sets
+//! it:
 //!
 //! ```text
 //!   command line ─► PHALANX_* ─► CHARON_* ─► --config-file, or ./phalanx.toml and ./charon.yaml
@@ -6,7 +7,7 @@
 //!                ─► keys with `default-` ─► defaults
 //! ```
 //!
-//! The result is one command line, which clap turns into [`Arguments`]. What is given and does not count leaves a warning.
+//! The result is a single command line, which clap parses into [`Arguments`]. A setting that is given but has no effect produces a warning.
 
 mod advice;
 mod beacon_nodes;
@@ -42,10 +43,12 @@ use crate::arguments::values::unquoted;
 use crate::arguments::{Arguments, help, without_secrets};
 use crate::errors::{explain, wrong_usage};
 
-/// Marks a key that counts only if no other source has the setting, not even the last start. Packages bring their defaults in this way.
+/// The prefix of a config key that applies only if no other source sets the flag, not even the last start. Packages use it to supply their
+/// defaults.
 const DEFAULT_PREFIX: &str = "default-";
 
-/// Variables that are no settings: one that a restarting node sets for itself, and one of the build, which `.env` may pass on.
+/// `PHALANX_*` variables that are not settings. A restarting node sets the first for itself, and the second is a build variable that `.env`
+/// may pass on.
 const NO_SETTINGS: [&str; 2] = ["PHALANX_JUDGED_LOCK", "PHALANX_GIT_COMMIT"];
 
 /// Where a setting comes from.
@@ -53,7 +56,7 @@ const NO_SETTINGS: [&str; 2] = ["PHALANX_JUDGED_LOCK", "PHALANX_GIT_COMMIT"];
 pub(crate) enum Origin {
     Flag,
     Variable(String),
-    /// The named configuration file, or `phalanx.toml` in the current directory.
+    /// The file given with `--config-file`, or `phalanx.toml` in the current directory.
     File(PathBuf),
     CharonFile(PathBuf),
     /// `phalanx.toml` in the node's directory.
@@ -63,7 +66,8 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
-    /// The file, if it is one of the node's directory. Earlier releases did not read these unasked, so nothing in them stops a command.
+    /// Returns the file's path if the setting comes from a file in the node's directory. Earlier releases did not read these files
+    /// implicitly, so an invalid setting in them never fails a command.
     fn node_file(&self) -> Option<&Path> {
         match self {
             Origin::NodeFile(path) | Origin::LastStart(path) => Some(path),
@@ -71,7 +75,7 @@ impl Origin {
         }
     }
 
-    /// Whether it is a file that the operator writes.
+    /// Returns true if the source is a config file that the operator maintains.
     fn is_operators_file(&self) -> bool {
         matches!(self, Origin::File(_) | Origin::CharonFile(_) | Origin::NodeFile(_))
     }
@@ -96,7 +100,8 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A flag's name with its value. A list is comma separated. It has no `Debug`, because the value may be a secret.
+/// A flag's name, its value and where the value came from. Lists are comma-separated. Does not implement `Debug`, because the value may be
+/// a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) name: String,
@@ -114,7 +119,7 @@ impl Setting {
     }
 }
 
-/// Names the setting as the operator wrote it, without its value.
+/// Shows the setting as the operator wrote it (flag, variable or config key), without its value.
 impl fmt::Display for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.origin {
@@ -125,42 +130,43 @@ impl fmt::Display for Setting {
     }
 }
 
-/// The settings of one command.
+/// The settings for one invocation of a command, merged from all sources, and the warnings collected while resolving them.
 pub(crate) struct Settings {
     program: Command,
-    /// The names of the command and its parents, such as `exit sign`.
+    /// The full subcommand path, such as `exit sign`.
     pub(crate) command: String,
     flags: Vec<Arg>,
-    /// The settings that count.
+    /// The settings that are in effect.
     pub(crate) taken: Vec<Setting>,
-    /// Flags that were given empty. They hide what variables and files say.
+    /// Flags given with an empty value on the command line. They mask any value from environment variables and files.
     emptied: Vec<Setting>,
-    /// Switches and positional arguments.
+    /// The remaining command-line arguments: switches and positional arguments.
     other_words: Vec<OsString>,
     /// The configuration files that were read.
     files: Vec<PathBuf>,
-    /// The keys with [`DEFAULT_PREFIX`], without it.
+    /// The settings from config keys that start with [`DEFAULT_PREFIX`], with the prefix removed.
     package_defaults: Vec<Setting>,
-    /// The addresses that the fleet has given the node.
+    /// The listen addresses that the fleet assigned to the node.
     fleet_ports: Vec<Setting>,
-    /// Whether the file that `phalanx up` made has the node sign with its own keystores.
+    /// Whether the config file written by `phalanx up` tells the node to sign with its own keystores.
     has_keystores_of_up: bool,
-    /// Whether the command starts or examines a node as `phalanx up` runs it.
+    /// Whether the command starts or checks the node with the defaults of `phalanx up`, rather than those of `phalanx run`.
     is_like_up: bool,
     /// The content of `last-start.toml`.
     last_start: LastStart,
-    /// The flags that 0.7.0 kept, and that this start moves into the node's `phalanx.toml`.
+    /// The flags that release 0.7.0 remembered between starts, and that this start migrates into the node's `phalanx.toml`.
     unmigrated: BTreeSet<String>,
-    /// The migrated lines that have been read, but not yet checked against the other settings.
+    /// The config lines migrated from 0.7.0 that have been read, but not yet checked against the other settings.
     deferred: Vec<Deferred>,
-    /// The migrated lines that no longer apply.
+    /// The config lines migrated from 0.7.0 that no longer apply.
     outdated: Vec<Setting>,
     pub(crate) warnings: Vec<String>,
-    /// The warnings about lines of the operator's files that are unknown, invalid or not for a node. A node starts without those lines.
+    /// Warnings about lines in the operator's config files that are unknown, invalid or not node settings. The node ignores those lines and
+    /// starts anyway.
     pub(crate) mistakes: Vec<String>,
-    /// Settings that only `phalanx up` takes, to set up a cluster.
+    /// Settings that were given, but that only apply while `phalanx up` sets up a cluster.
     set_up_settings: Vec<Setting>,
-    /// The command's values with their types.
+    /// The subcommand's arguments as parsed by clap.
     pub(crate) matches: ArgMatches,
 }
 
@@ -189,7 +195,8 @@ impl Settings {
         }
     }
 
-    /// Reads all sources. `words` is the command line with the program's name. Wrong usage and help are a [`clap::Error`].
+    /// Reads the settings from all sources and parses them. `words` is the command line, including the program name. Usage errors and help
+    /// requests are returned as a [`clap::Error`].
     pub(crate) fn resolve(&mut self, words: Vec<OsString>) -> anyhow::Result<Arguments> {
         let words = self.with_default_command(words);
         let is_short = words.iter().any(|word| word == "-h");
@@ -214,13 +221,13 @@ impl Settings {
         self.parse(self.completed())
     }
 
-    /// The command line with the settings of all sources.
+    /// Returns a command line that contains the effective settings from all sources.
     pub(crate) fn completed(&self) -> Vec<OsString> {
         let names = std::iter::once("phalanx").chain(self.command.split(' ')).map(OsString::from);
         names.chain(self.taken.iter().map(Setting::word)).chain(self.other_words.iter().cloned()).collect()
     }
 
-    /// Parses such a command line of [`Settings::command`], and reads no other source.
+    /// Parses a command line for [`Settings::command`], as returned by `completed`, without reading any other source.
     pub(crate) fn parse(&mut self, words: Vec<OsString>) -> anyhow::Result<Arguments> {
         let parser = self.parser(self.program.clone(), &self.command.split(' ').collect::<Vec<_>>());
         let matches = parser.try_get_matches_from(words).map_err(without_secrets)?;
@@ -233,7 +240,7 @@ impl Settings {
         self.offer(variables("PHALANX_", std::env::vars_os()))?;
         self.offer(variables("CHARON_", std::env::vars_os()))?;
         self.read_files()?;
-        // The lock of `restore` is that of a parcel, and has no variable.
+        // The `--lock-file` of `restore` is a share bundle's lock, and has no environment variable.
         if self.flag("lock-file").and_then(Arg::get_env).is_some() {
             self.read_directory()?;
         } else {
@@ -244,7 +251,8 @@ impl Settings {
         Ok(())
     }
 
-    /// The parser of the completed command line. Its usage does not list the flags that were filled in, as if they were needed.
+    /// Returns the clap parser for the completed command line. Its usage text omits the flags filled in from other sources, which would
+    /// otherwise look required.
     fn parser(&self, command: Command, below: &[&str]) -> Command {
         let command = command.mut_args(|flag| flag.env(None::<&str>));
         match below.split_first() {
@@ -283,7 +291,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Takes the settings of one source, unless an earlier source has them.
+    /// Applies the settings from one source, except those that a higher-priority source has already set.
     fn offer(&mut self, mut source: Vec<Setting>) -> anyhow::Result<()> {
         self.leave_out_for_other_beacon_nodes(&mut source);
         let names: Vec<String> = source.iter().map(|setting| setting.name.clone()).collect();
@@ -339,7 +347,7 @@ impl Settings {
         run.chain(self.program.get_arguments()).any(|flag| is_named(flag, name))
     }
 
-    /// Whether the command takes all flags of `phalanx run`.
+    /// Returns true if the command accepts all flags of `phalanx run`.
     fn describes_node(&self) -> bool {
         self.flag("trust-ledger").is_some()
     }
@@ -352,18 +360,18 @@ impl Settings {
         self.taken.iter().find(|setting| setting.name == name)
     }
 
-    /// Whether an earlier source has the last word on the flag.
+    /// Returns true if a higher-priority source has already set or cleared the flag.
     fn is_settled(&self, name: &str) -> bool {
         self.get(name).is_some() || self.emptied.iter().any(|empty| empty.name == name)
     }
 
-    /// The values of a flag that may have been repeated, as one list.
+    /// Returns all values of a repeatable flag as one comma-separated list.
     fn joined(&self, name: &str) -> String {
         let all = self.taken.iter().filter(|setting| setting.name == name);
         all.map(|setting| setting.value.to_string_lossy()).collect::<Vec<_>>().join(",")
     }
 
-    /// The setting, unless it has its default.
+    /// Returns the setting if it was set explicitly rather than filled in as a default.
     pub(crate) fn given(&self, name: &str) -> Option<&Setting> {
         self.get(name).filter(|setting| setting.origin != Origin::Default)
     }
@@ -376,7 +384,7 @@ impl Settings {
         self.get(name).map(|setting| PathBuf::from(&setting.value))
     }
 
-    /// A repetition of the flag stays, for clap to refuse.
+    /// Removes the first occurrence of a flag. Any duplicate stays, so that clap rejects it.
     fn remove(&mut self, name: &str) {
         if let Some(at) = self.taken.iter().position(|setting| setting.name == name) {
             self.taken.remove(at);
@@ -388,8 +396,8 @@ fn is_named(flag: &Arg, name: &str) -> bool {
     flag.get_long() == Some(name) || flag.get_all_aliases().is_some_and(|aliases| aliases.contains(&name))
 }
 
-/// The variables with this prefix. `docker --env-file` passes on the quotes of `KEY="value"`, lines of Windows files may end in
-/// CR, and compose files pass an empty text for what their `.env` lacks.
+/// Converts the environment variables with this prefix into settings. Strips quotes (`docker --env-file` keeps those of `KEY="value"`) and
+/// the trailing CR from Windows files. Skips empty values, which compose files pass for variables missing from `.env`.
 fn variables(prefix: &str, all: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<Setting> {
     let setting = |(variable, value): (OsString, OsString)| {
         let variable =
@@ -404,7 +412,7 @@ fn variables(prefix: &str, all: impl IntoIterator<Item = (OsString, OsString)>) 
     all.into_iter().filter_map(setting).collect()
 }
 
-/// An error of clap as one line, without its usage.
+/// Formats a clap error as one line, without the usage text.
 pub(crate) fn in_short(error: &clap::Error) -> String {
     let text = error.to_string();
     let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");

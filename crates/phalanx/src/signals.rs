@@ -1,4 +1,4 @@
-//! Handles the signals that end a process, Ctrl-C and SIGTERM, and SIGHUP, which ends a service only with its terminal.
+//! Signal handling. Ctrl-C and SIGTERM stop the process. SIGHUP stops a long-running command only if its terminal has closed.
 
 #![allow(unsafe_code, reason = "signals are set and sent through the C library")]
 
@@ -13,14 +13,14 @@ use tokio_util::sync::CancellationToken;
 /// Whether the process was started at a terminal, and not with `nohup`.
 static ENDS_WITH_TERMINAL: AtomicBool = AtomicBool::new(false);
 
-/// The signals that end a process.
+/// Listens for the shutdown signals, SIGINT and SIGTERM.
 pub(crate) struct StopSignals {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl StopSignals {
-    /// Starts to handle the signals. Must be called inside a runtime.
+    /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub(crate) fn listen() -> anyhow::Result<StopSignals> {
         let listen = |kind| signal(kind).context("cannot install signal handlers");
         Ok(StopSignals {
@@ -29,7 +29,7 @@ impl StopSignals {
         })
     }
 
-    /// Cancels the token at the first signal, and ends the process at the second.
+    /// Cancels the token on the first signal, and exits the process on the second.
     pub(crate) async fn cancel(mut self, shutdown: CancellationToken) {
         self.next().await;
         shutdown.cancel();
@@ -47,7 +47,7 @@ impl StopSignals {
     }
 }
 
-/// A flag that the first signal sets, for work that cannot wait for a signal.
+/// Returns a flag that is set by the first shutdown signal, for blocking code that cannot await one.
 pub(crate) fn stop_flag() -> anyhow::Result<Arc<AtomicBool>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("cannot start the async runtime")?;
@@ -61,8 +61,8 @@ pub(crate) fn stop_flag() -> anyhow::Result<Arc<AtomicBool>> {
     Ok(mark)
 }
 
-/// Lets a service go on after SIGHUP, which programs send when they have rotated its log. The log follows its file's name by itself.
-/// If the signal says that its terminal has gone, it stops as with SIGTERM: a node must not go on signing unseen.
+/// Keeps a service running after SIGHUP, which log rotation tools send. The logger reopens its file by itself. If the signal means that the
+/// terminal has closed, the process stops as on SIGTERM, because a node must not keep signing unnoticed.
 pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
     // SAFETY: no handler is installed, and the call touches no memory.
     let was_ignored = unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) } == libc::SIG_IGN;
@@ -91,7 +91,7 @@ pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Lets the program that replaces this process treat SIGHUP as this one does.
+/// Preserves this process's SIGHUP behaviour for the program that is about to replace it.
 pub(crate) fn hand_on() {
     if !ENDS_WITH_TERMINAL.load(Ordering::Relaxed) {
         node::process::ignore_hangups();

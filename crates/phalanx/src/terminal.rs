@@ -1,4 +1,4 @@
-//! Output of commands, and questions to the operator.
+//! Terminal helpers for commands: printing output and prompting the operator.
 
 use std::fmt;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
@@ -10,20 +10,20 @@ use error_help::Explanation;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 
-/// How long a command waits without a word.
+/// How long a command waits before it prints a "Still waiting" message.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// Writes a line to standard output. A closed pipe (`| head`) is no error.
+/// Writes a line to stdout. A closed pipe (`| head`) is not an error.
 pub(crate) fn say(text: &str) -> anyhow::Result<()> {
     say_if_read(text).map(drop)
 }
 
-/// Writes each warning on a line of standard error.
+/// Writes each warning to stderr on its own line.
 pub(crate) fn warn(warnings: impl IntoIterator<Item = String>) {
     warnings.into_iter().for_each(|warning| eprintln!("WARNING: {}", one_line(&warning)));
 }
 
-/// Does the work, and says whom it waits for if that takes longer than an operator expects.
+/// Awaits `work`, and prints that it is still waiting for `whom` if that takes unexpectedly long.
 pub(crate) async fn waiting_for<T>(whom: &str, work: impl Future<Output = T>) -> T {
     let mut work = Box::pin(work);
     if let Ok(done) = tokio::time::timeout(SILENCE, &mut work).await {
@@ -33,12 +33,12 @@ pub(crate) async fn waiting_for<T>(whom: &str, work: impl Future<Output = T>) ->
     work.await
 }
 
-/// [`waiting_for`] the beacon nodes.
+/// Calls [`waiting_for`] with a message about slow beacon nodes.
 pub(crate) async fn waiting_for_chain<T>(work: impl Future<Output = T>) -> T {
     waiting_for("the beacon nodes to respond; `phalanx check` shows which one is slow", work).await
 }
 
-/// As [`say`], and tells whether standard output still has a reader.
+/// Writes a line to stdout like [`say`], and returns false if the pipe is closed.
 pub(crate) fn say_if_read(text: &str) -> anyhow::Result<bool> {
     let mut output = io::stdout().lock();
     match writeln!(output, "{text}").and_then(|()| output.flush()) {
@@ -49,7 +49,7 @@ pub(crate) fn say_if_read(text: &str) -> anyhow::Result<bool> {
     }
 }
 
-/// The text with escaped control characters.
+/// Escapes control characters, so that the text prints as a single line.
 pub(crate) fn one_line(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut line, character| {
         if character.is_control() {
@@ -61,7 +61,7 @@ pub(crate) fn one_line(text: &str) -> String {
     })
 }
 
-/// The operator has not confirmed.
+/// The error returned when the operator declines a confirmation prompt.
 #[derive(Debug)]
 pub(crate) struct Declined;
 
@@ -71,7 +71,7 @@ impl fmt::Display for Declined {
     }
 }
 
-/// Asks for a confirmation: the operator has to type `word`.
+/// Prompts for confirmation. The operator has to type `word` to continue.
 pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if !io::stdin().is_terminal() {
         bail!(
@@ -90,7 +90,7 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Drops what was typed before a question, because nobody had read the screen then.
+/// Discards input typed before a prompt, because the operator had not read the prompt yet.
 #[allow(unsafe_code, reason = "the terminal is used through the C library")]
 pub(crate) fn drop_typed(keyboard: impl AsFd) -> io::Result<()> {
     // SAFETY: the call touches no memory.
@@ -101,7 +101,8 @@ pub(crate) fn drop_typed(keyboard: impl AsFd) -> io::Result<()> {
     }
 }
 
-/// Whether a person can sit at this terminal: it controls the process, or shows its output. Otherwise a program has made it to feed answers.
+/// Returns true if a person may be at this terminal: it is the controlling terminal, or output goes to a terminal. Otherwise a program
+/// created it to feed in input.
 #[allow(unsafe_code, reason = "the terminal is used through the C library")]
 pub(crate) fn is_attended(keyboard: impl AsFd) -> bool {
     // SAFETY: the call touches no memory.
@@ -110,7 +111,7 @@ pub(crate) fn is_attended(keyboard: impl AsFd) -> bool {
         || unsafe { libc::tcgetpgrp(keyboard.as_fd().as_raw_fd()) } >= 0
 }
 
-/// The answer in lower case, or `None` at the end of the input.
+/// Shows a prompt and returns the reply in lower case, or `None` at end of input.
 pub(crate) fn prompt(keyboard: impl Read, question: &str) -> io::Result<Option<String>> {
     eprint!("{question}");
     let mut answer = String::new();
@@ -121,24 +122,24 @@ pub(crate) fn prompt(keyboard: impl Read, question: &str) -> io::Result<Option<S
     Ok(Some(answer.trim().to_lowercase()))
 }
 
-/// A moment to come, and the time until then.
+/// Formats a future time in UTC, followed by the time remaining.
 pub(crate) fn deadline(unix_seconds: u64) -> String {
     let left = unix_seconds.saturating_sub(store::clock::unix_now());
     format!("{}, in {}", cluster::utc_time(unix_seconds), time_left(left))
 }
 
-/// A duration in words. It gets a hundredth more, so that a week does not read as six days from its first second on.
+/// Formats a remaining duration in words. Adds 1%, so that a week does not read as six days after its first second.
 pub(crate) fn time_left(seconds: u64) -> String {
     cluster::words::duration(seconds.saturating_add(seconds / 100))
 }
 
-/// Without what people leave out or add when they copy.
+/// Normalises a hash or code for comparison, by removing differences that arise in copying: case, a `0x` prefix, spaces and punctuation.
 pub(crate) fn plain(name: &str) -> String {
     let name = name.trim().trim_start_matches("0x").to_lowercase();
     name.chars().filter(char::is_ascii_alphanumeric).collect()
 }
 
-/// The line as a picture of characters. Light on dark, as most terminals are.
+/// Renders the text as a QR code of Unicode characters, light on dark to suit most terminals.
 pub(crate) fn qr_code(line: &str) -> Option<String> {
     let code = QrCode::with_error_correction_level(line, EcLevel::L).ok()?;
     let picture = code.render::<Dense1x2>().dark_color(Dense1x2::Light).light_color(Dense1x2::Dark).build();

@@ -1,4 +1,4 @@
-//! `phalanx validators`: where the validators stand, and the transactions for their owner's wallet.
+//! `phalanx validators`: shows the validators' status, and builds unsigned transactions for their owner's wallet.
 
 mod list;
 mod wallet;

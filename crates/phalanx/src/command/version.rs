@@ -5,10 +5,11 @@ use std::process::ExitCode;
 
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Seven characters, or `unknown`. The build script finds it.
+/// The seven-character Git commit hash, or `unknown`. Set by the build script.
 pub(crate) const COMMIT: &str = env!("BUILT_FROM_COMMIT");
 
-/// Standard output has the version alone, because programs read all of it, its second word or its last.
+/// Prints the version to stdout and the commit to stderr. The commit stays off stdout because scripts parse the whole output, its second
+/// word or its last word.
 pub(crate) fn run() -> anyhow::Result<ExitCode> {
     if crate::terminal::say_if_read(&format!("phalanx {VERSION}"))? {
         writeln!(io::stderr(), "commit {COMMIT}").ok();

@@ -1,10 +1,10 @@
-//! What to use instead of a setting that a node does not have.
+//! Suggests what to use instead of a setting that the node does not support.
 
 use clap::error::{ContextKind, ContextValue};
 
 use super::Settings;
 
-/// Names that operators take for node settings, because another command or another client has them.
+/// Names that operators mistake for node settings because another command or client uses them, each with the advice to show.
 const LOOKALIKES: [(&[&str], &str); 4] = [
     (
         &["beacon-nodes", "beacon-node-urls", "beacon-node-api-endpoint", "beacon-node-api-endpoints"],
@@ -28,13 +28,13 @@ const LOOKALIKES: [(&[&str], &str); 4] = [
     (&["builder", "builder-proposals", "enable-builder", "payload-builder"], "Use builder-api instead"),
 ];
 
-/// The advice for a name that looks like a node setting.
+/// Returns the advice for a name that is commonly mistaken for a node setting.
 pub(super) fn for_lookalike(name: &str) -> Option<&'static str> {
     LOOKALIKES.iter().find(|(names, _)| names.contains(&name)).map(|(_, advice)| *advice)
 }
 
 impl Settings {
-    /// The advice for a name that no command has.
+    /// Returns the advice for a setting name that no command recognises.
     pub(super) fn advice_for_unknown(&self, name: &str) -> String {
         if let Some(advice) = for_lookalike(name) {
             return advice.to_owned();
@@ -45,7 +45,8 @@ impl Settings {
         }
     }
 
-    /// clap exposes its spelling suggestions only in errors.
+    /// Returns the `phalanx run` flag with the most similar spelling. This provokes a parse error, because clap exposes its suggestions
+    /// only in errors.
     fn similar_flag(&self, name: &str) -> Option<String> {
         let run = self.program.find_subcommand("run")?.clone();
         let error = run.try_get_matches_from(["run", &format!("--{name}")]).err()?;

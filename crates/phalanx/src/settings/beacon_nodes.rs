@@ -1,4 +1,5 @@
-//! Settings that were written for the beacon nodes of their own source, when an earlier source names other ones.
+//! Handles settings that belong to a particular list of beacon nodes, such as headers and the quorum, when a higher-priority source
+//! overrides that list.
 
 use clap::Arg;
 
@@ -33,7 +34,7 @@ impl Settings {
         });
     }
 
-    /// Whether this setting of `source` depends on beacon nodes in `source` that an earlier source has replaced.
+    /// Returns true if the setting `name` depends on beacon nodes in `source` that a higher-priority source has overridden.
     pub(super) fn is_for_other_beacon_nodes(&self, name: &str, source: &[Setting]) -> bool {
         let own = |name: &str| {
             let is_it = |setting: &&Setting| self.flag(&setting.name).and_then(Arg::get_long) == Some(name);

@@ -1,4 +1,4 @@
-//! Finds the node's directory, and completes the settings with what is there.
+//! Locates the node's data directory, and fills in the remaining settings from the files in it.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -12,24 +12,24 @@ use super::rules::Rule;
 use super::{Origin, Setting, Settings};
 use crate::arguments::P2P_PORT;
 
-/// The node's directory in its parent, as Charon names it.
+/// The default data directory, relative to the working directory. It has the same name as Charon's.
 const DEFAULT: &str = ".charon";
 
-/// The node's directory, and how the settings had led there before it completed them.
+/// The node's data directory, and how the operator's settings selected it before any defaults were filled in.
 struct Directory {
     path: PathBuf,
-    /// The `data-dir` that was given. It may be another one than the lock's.
+    /// The `data-dir` that was given, if any. It may differ from the directory that contains the lock.
     named: Option<PathBuf>,
-    /// Where earlier releases looked for every file that was not named.
+    /// The directory in which earlier releases looked for any file whose path was not given.
     legacy: Option<PathBuf>,
-    /// Whether the lock or the key was named.
+    /// Whether `lock-file` or `private-key-file` was given.
     has_named_files: bool,
-    /// Whether the operator has gone into it or pointed at it.
+    /// Whether the operator selected this directory deliberately, by running the command in it or through `data-dir`.
     is_chosen: bool,
 }
 
 impl Directory {
-    /// The file of this name in the first place that has it, or else in the directory.
+    /// Returns the path of the file `name` in the first of `places` that contains it, falling back to the data directory.
     fn find<'a>(&self, name: &str, places: impl IntoIterator<Item = &'a PathBuf>) -> PathBuf {
         let mut paths = places.into_iter().map(|place| place.join(name));
         paths.find(|path| path.exists()).unwrap_or_else(|| self.path.join(name))
@@ -39,7 +39,8 @@ impl Directory {
         self.named.iter().chain(&self.legacy)
     }
 
-    /// Whether it has a cluster that `phalanx up` has not made.
+    /// Returns true if the directory looks like Charon's: `data-dir` was not given, and it has a cluster lock but no `phalanx.toml` from
+    /// `phalanx up`.
     fn is_of_charon(&self) -> bool {
         let has = |name| self.path.join(name).exists();
         self.named.is_none() && has(names::LOCK) && !has(names::CONFIGURATION)
@@ -75,7 +76,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Settles `data-dir` and `lock-file`.
+    /// Determines the data directory, and sets `data-dir` and `lock-file` accordingly.
     fn choose_directory(&mut self) -> anyhow::Result<Directory> {
         let path = self.directory()?;
         // It is no error, because a command may have all that it needs in its flags.
@@ -104,7 +105,7 @@ impl Settings {
         Ok(Directory { path, named, legacy, has_named_files, is_chosen })
     }
 
-    /// Reads `phalanx.toml` in the node's directory. In the current directory it is a configuration file like any other.
+    /// Reads `phalanx.toml` in the node's directory. If that is the current directory, the file is treated as an ordinary config file.
     fn read_node_file(&mut self, directory: &Path) -> anyhow::Result<()> {
         let own = directory.join(names::CONFIGURATION);
         if !own.is_file() || self.files.iter().any(|read| is_same(read, &own)) {
@@ -114,8 +115,8 @@ impl Settings {
         self.read_file(if is_requested_for { Origin::File(own) } else { Origin::NodeFile(own) })
     }
 
-    /// `phalanx run` leaves the keystores to a validator client, unless the operator has chosen the directory of a node that `phalanx up`
-    /// made. A start that repeats the last one has that one's settings.
+    /// Returns the default for `validator-keys-dir`, if any. `phalanx run` leaves the keystores to a validator client, unless the operator
+    /// selected a directory that `phalanx up` created. A start that repeats the last one uses the saved setting instead.
     fn default_keystores(&self, directory: &Directory, repeats_last_start: bool) -> Option<PathBuf> {
         if !self.describes_node() {
             return Some(
@@ -130,7 +131,8 @@ impl Settings {
         if self.is_like_up || runs_node_of_up { Some(directory.path.join(names::KEYSTORES)) } else { None }
     }
 
-    /// `--data-dir` on the command line never gets the files that a variable or a file names for another node.
+    /// Ensures that `--data-dir` on the command line is never combined with another node's lock or key from an environment variable or a
+    /// config file.
     fn prefer_named_directory(&mut self) -> anyhow::Result<()> {
         let Some(named) = self.get("data-dir").cloned() else { return Ok(()) };
         let is_overruled = |setting: &Setting| named.origin == Origin::Flag && setting.origin != Origin::Flag;

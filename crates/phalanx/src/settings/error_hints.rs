@@ -1,4 +1,5 @@
-//! Corrects the remedy of an error whose true cause is the place: no node is here, it has never started, or it runs already.
+//! Improves an error's message or help text when the real cause is the state of the data directory: it has no node, the node has never
+//! started, or it is already running.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -13,13 +14,13 @@ use super::rules::Rule;
 
 pub(crate) const RESTORE: &str = "To restore a node from a backup: phalanx restore FILE";
 
-/// Where the settings say that the node is.
+/// The node's location according to the settings, and what exists there.
 struct Place {
     directory: PathBuf,
     lock: PathBuf,
     ledger: PathBuf,
     has_node: bool,
-    /// Whether nothing shows that a node was ever here. A node that has only lost its lock needs the error itself.
+    /// True if there is no sign that a node was ever here. A node that has only lost its lock should get the original error.
     is_vacant: bool,
 }
 
@@ -51,7 +52,7 @@ impl Place {
 }
 
 impl Settings {
-    /// The error, or a better one.
+    /// Adds help text to the error, or replaces the error, if the state of the data directory explains it better.
     pub(crate) fn with_help(&self, mut error: Explanation) -> Explanation {
         let Some(place) = self.place() else { return error };
         // The cause may be a flag that the operator has not typed this time.
@@ -74,7 +75,8 @@ impl Settings {
         }
     }
 
-    /// A node that has started needs no flag for its beacon node. So this says why the flag is missed.
+    /// Returns help text for a missing `--beacon-node` error. A node that has started before does not need the flag, so the text explains
+    /// why it is needed here.
     pub(crate) fn help_for_missing_beacon_node(&self, usage: &clap::Error) -> Option<String> {
         let place = self.place()?;
         if !self.lacks_beacon_node(usage) {
@@ -90,7 +92,7 @@ impl Settings {
         if place.is_vacant { Some(place.no_node().to_string()) } else { None }
     }
 
-    /// The error of `phalanx up` without a beacon node, in a place without a node.
+    /// Returns the error to show when `phalanx up` is run without a beacon node in a directory that has no node.
     pub(crate) fn missing_node_to_set_up(&self, usage: &clap::Error) -> Option<Explanation> {
         let place = self.place()?;
         if !place.is_vacant || !self.follows(Rule::SetsUpNode) || !self.lacks_beacon_node(usage) {
@@ -104,14 +106,14 @@ impl Settings {
         Some(error.help("To set up a node, pass its beacon node with --beacon-node").help(RESTORE))
     }
 
-    /// clap tells a missing flag only in its form for the usage.
+    /// Returns true if the error is about a missing beacon node flag. clap reports a missing flag only as it appears in the usage text.
     fn lacks_beacon_node(&self, usage: &clap::Error) -> bool {
         let Some(ContextValue::Strings(missing)) = usage.get(ContextKind::InvalidArg) else { return false };
         usage.kind() == clap::error::ErrorKind::MissingRequiredArgument
             && missing.contains(&format!("--{ENDPOINTS} <URL>"))
     }
 
-    /// `None` if the command is about no node, or may not look into its directory.
+    /// Inspects the node's directory. Returns `None` if the command does not operate on a node, or has no permission to read the directory.
     fn place(&self) -> Option<Place> {
         let directory = self.path("data-dir")?;
         let lock = self.path("lock-file")?;

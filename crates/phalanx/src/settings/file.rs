@@ -1,4 +1,5 @@
-//! Configuration files. A key has the name of a flag. Charon's file is read where Charon reads it, so that its directory just works.
+//! Reads config files, whose keys are flag names. Charon's config file is read from the same location as in Charon, so an existing Charon
+//! directory works unchanged.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,22 +12,22 @@ use store::names;
 use super::rules::Rule;
 use super::{DEFAULT_PREFIX, Origin, Setting, Settings};
 
-/// The files that Charon reads, of which the first counts.
+/// The names of Charon's config files, in priority order. Only the first one that exists is read.
 pub(super) const OF_CHARON: [&str; 4] = ["charon.json", "charon.toml", "charon.yaml", "charon.yml"];
 
-/// Files that look as if they were read.
+/// File names that look like Phalanx config files but are never read. Finding one produces a warning.
 pub(super) const MISNAMED: [&str; 3] = ["phalanx.json", "phalanx.yaml", "phalanx.yml"];
 
-/// How the file begins that `phalanx up` writes into the node's directory.
+/// The start of the config file that `phalanx up` writes into the node's directory.
 pub(crate) const MADE_BY_UP: &str = "# Made by `phalanx up`.";
 
-/// Longest configuration file.
+/// The maximum size of a config file.
 pub(super) const MAX_BYTES: u64 = 1 << 20;
 
-/// Most settings in one file.
+/// The maximum number of settings in one config file.
 const MAX_SETTINGS: usize = 1_000;
 
-/// Keys with their values, in the order of the file. Lists are comma separated.
+/// A config file's key-value pairs, in file order. Lists are comma-separated.
 type Pairs = Vec<(String, String)>;
 
 impl Settings {
@@ -82,7 +83,8 @@ impl Settings {
         self.offer(settings)
     }
 
-    /// Whether the command needs a node, and this is the file that `phalanx up` wrote for the node beside it.
+    /// Returns true if the command operates on a node, and `path` is the config file that `phalanx up` wrote for the node in the same
+    /// directory.
     pub(super) fn is_of_up(&self, path: &Path) -> bool {
         self.flag("lock-file").is_some()
             && path.with_file_name(names::LOCK).exists()
@@ -100,7 +102,8 @@ fn lock_in(pairs: &Pairs) -> Option<&Path> {
     pairs.iter().find(|(key, _)| key == "lock-file").map(|(_, value)| Path::new(value))
 }
 
-/// Whether the operator has pointed the file at another lock than the one beside it. A copy of a directory has the same lock.
+/// Returns true if the config file's `lock-file` refers to a different lock than the one next to the file. Contents are compared, so a
+/// copied directory has the same lock.
 fn names_another_lock(file: &Path, pairs: &Pairs) -> bool {
     let own = || std::fs::read(file.with_file_name(names::LOCK)).ok();
     lock_in(pairs).is_some_and(|lock| {
@@ -108,8 +111,8 @@ fn names_another_lock(file: &Path, pairs: &Pairs) -> bool {
     })
 }
 
-/// The keys with which `phalanx up` names files beside its own, each with the file's name. Their paths start where it ran, and lead
-/// to the original from a copy.
+/// Returns the keys that `phalanx up` wrote for the files next to the config file, each with the file's name. Their paths are relative to
+/// where `up` ran, so in a copied directory they still point to the original.
 fn own_paths(pairs: &Pairs) -> Vec<(&'static str, &'static str)> {
     let Some(lock) = lock_in(pairs).filter(|lock| lock.ends_with(names::LOCK)) else { return Vec::new() };
     let all = [
@@ -127,7 +130,7 @@ pub(super) fn is_same(one: &Path, other: &Path) -> bool {
     one == other || one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
-/// A string of TOML. It is one of JSON, in which one more character has to be escaped.
+/// Quotes text as a TOML string, which is a JSON string with DEL escaped as well.
 pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
 }
@@ -146,7 +149,7 @@ pub(super) fn read_toml(path: &Path, warnings: &mut Vec<String>) -> anyhow::Resu
     parse_toml(path, &read(path)?, warnings)
 }
 
-/// `path` only names the file in messages.
+/// Parses the text of a TOML config file. `path` is only used in messages.
 pub(super) fn parse_toml(path: &Path, text: &str, warnings: &mut Vec<String>) -> anyhow::Result<Pairs> {
     // TOML wants this character escaped, which `phalanx up` has not always done in the addresses of other operators.
     let text = text.replace('\u{7f}', "\\u007f");
@@ -177,8 +180,8 @@ pub(super) fn parse_toml(path: &Path, text: &str, warnings: &mut Vec<String>) ->
     table.into_iter().map(setting).collect()
 }
 
-/// The items of a list, comma separated. An address that would not come out of such a list as it went in is left out: another
-/// operator may have sent it to `phalanx up`, and must not keep this node from starting.
+/// Joins list items with commas. Drops any peer or relay address that would not survive being split again: another operator may have sent
+/// it to `phalanx up`, and must not be able to stop this node from starting.
 fn joined(path: &Path, flag: &str, mut items: Vec<String>, warnings: &mut Vec<String>) -> String {
     let is_odd = |character: char| character == ',' || character.is_control() || character.is_whitespace();
     let is_relay = |text: &str| text.parse::<RelaySource>().is_ok();
@@ -213,7 +216,7 @@ fn toml_scalar(value: toml::Value) -> Option<String> {
     }
 }
 
-/// Reads values as they are written, since YAML takes an address without quotes for a number.
+/// Reads a YAML config file. Values are kept as raw text, because YAML would parse an unquoted address as a number.
 fn read_yaml(path: &Path) -> anyhow::Result<Pairs> {
     let text = read(path)?;
     let flat = || format!("{}: each setting must be a value or a list of values", path.display());

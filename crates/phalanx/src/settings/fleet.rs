@@ -1,4 +1,4 @@
-//! What a node takes from the fleet around its directory: the common settings, and its ports.
+//! Applies a fleet's shared settings and port assignments to a node whose directory is in that fleet.
 
 mod admission;
 
@@ -17,7 +17,7 @@ use crate::fleet::{Fleet, Ports};
 
 const MONITORING: &str = "monitoring-address";
 
-/// The settings that no two nodes can share.
+/// The settings that must be unique to each node, and so are ignored in `fleet.toml`.
 pub(crate) const OF_ONE_NODE: [&str; 12] = [
     "data-dir",
     "lock-file",
@@ -34,7 +34,8 @@ pub(crate) const OF_ONE_NODE: [&str; 12] = [
 ];
 
 impl Settings {
-    /// The fleet's settings count after the node's own file. Its ports are defaults, so they count after the last start too.
+    /// Reads the fleet's settings and ports, if the directory is in a fleet. The settings rank below the node's own config file. The ports
+    /// are defaults, so they also rank below the last start.
     pub(super) fn read_fleet(&mut self, directory: &Path) -> anyhow::Result<()> {
         let Some((fleet, name)) = Fleet::around(directory) else { return Ok(()) };
         let path = fleet.settings_file();
@@ -78,13 +79,13 @@ impl Settings {
     }
 }
 
-/// Where the node with this directory serves its status, as `phalanx status` finds it there. Reading all settings of hundreds of nodes
-/// would take seconds.
+/// Returns the monitoring address of the node in this directory, as `phalanx status` would find it. This is a shortcut: resolving all
+/// settings for hundreds of nodes would take seconds.
 pub(crate) fn monitoring_address(directory: &Path, ports: Option<Ports>) -> Option<SocketAddr> {
     own_addresses(directory, &[MONITORING]).first().copied().or(ports.map(Ports::monitoring))
 }
 
-/// The addresses that the files in a node's directory give these flags.
+/// Returns the addresses that the node's `phalanx.toml` and `last-start.toml` set for these flags.
 fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
     let mut settings = LastStart::read_or_default(directory).values;
     settings.extend(read_toml(&directory.join(names::CONFIGURATION), &mut Vec::new()).unwrap_or_default());
@@ -92,17 +93,17 @@ fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
     lists.flat_map(|list| list.split(',')).filter_map(|address| listen_address(address).ok()).collect()
 }
 
-/// A fleet's settings, together with those of its backup.
+/// The result of merging a backed-up `fleet.toml` into the current one.
 pub(crate) struct Merged {
-    /// The present text, and before it what only the backup has.
+    /// The merged file: the settings that only the backup has, followed by the current text.
     pub(crate) text: String,
     /// The settings that only the backup has.
     pub(crate) added: Vec<String>,
-    /// The settings that have another value in the backup. They keep the present one.
+    /// The settings that have a different value in the backup. They keep their current value.
     pub(crate) differing: Vec<String>,
 }
 
-/// Returns `None` unless both texts are TOML.
+/// Merges a backed-up `fleet.toml` into the current one. Returns `None` if either text is not valid TOML.
 pub(crate) fn merge(present: &str, backed_up: &str) -> Option<Merged> {
     let known: toml::Table = toml::from_str(present).ok()?;
     let known: BTreeMap<String, toml::Value> =
@@ -128,7 +129,7 @@ pub(crate) fn merge(present: &str, backed_up: &str) -> Option<Merged> {
     Some(Merged { text, added, differing })
 }
 
-/// A setting's value, which is a scalar or a list of scalars.
+/// Formats a setting's value, a scalar or a list of scalars, as TOML.
 fn in_toml(value: &toml::Value) -> String {
     match value {
         toml::Value::Array(items) => {

@@ -1,4 +1,5 @@
-//! Puts every flag through the table of its kind: on the command line, as a variable and as a key. A flag of no kind fails.
+//! Tests every flag against the table of sample values for its kind (URL, duration, amount and so on): on the command line, as an
+//! environment variable and as a config key. The test fails for a flag that has no kind.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -18,15 +19,15 @@ use crate::arguments::values::{Eth, Gas, Gwei, IndexOrAll, NamedBuilders, Operat
 
 #[derive(Clone, Copy)]
 enum Outcome {
-    /// The value is taken, and shows as this text. `HOME` stands for the home directory.
+    /// The value is accepted and displays as this text. `HOME` stands for the home directory.
     Means(&'static str),
-    /// It is taken, with a warning that has these words.
+    /// The value is accepted with a warning that contains this text.
     Doubted(&'static str),
-    /// It is not taken, and the message has these words.
+    /// The value is rejected with an error that contains this text.
     Refused(&'static str),
 }
 
-/// Spellings with their outcomes. The first has to be a plain one. `KEY` stands for the digits of a public key.
+/// Sample inputs and their expected outcomes. The first must be a plain, valid value. `KEY` stands for the hex digits of a public key.
 type Table = &'static [(&'static str, Outcome)];
 
 const SERVICE: Table = &[
@@ -177,7 +178,8 @@ const ACCOUNT: Table = &[
     ("0x00000000219ab540356cBB839Cbe05303d7705fa", Refused("checksum")),
 ];
 
-/// Plain numbers, texts, and values whose reader no other kind of flag needs. Add a flag here only if it is of no kind above.
+/// The flags that have no test table: plain numbers, free text, and values with a parser of their own. Add a flag here only if it fits none
+/// of the kinds above.
 const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum \
     beacon_nodes blobs block_at_ms build_ms builder_boost_factor clients clusters consensus_protocol count definition_file \
     definition_version dismiss ids \
@@ -215,7 +217,7 @@ fn tables(flag: &Arg) -> Option<&'static [Table]> {
     kinds.into_iter().find_map(|(is_it, tables)| is_it.then_some(tables))
 }
 
-/// The values with their types, as text.
+/// Formats the parsed values as text, whatever their type.
 fn shown(matches: &ArgMatches) -> Vec<String> {
     fn all<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, show: fn(&T) -> String) -> Vec<String> {
         matches.try_get_many("value").into_iter().flatten().flatten().map(show).collect()
@@ -258,7 +260,8 @@ fn of_receiver(word: &std::ffi::OsStr) -> String {
     crate::arguments::values::service(&word.to_string_lossy()).expect("the flag has taken it").into()
 }
 
-/// What the flag gets from this text in each source that it has, or the refusal, with the warnings.
+/// Passes `text` to the flag through each source that it supports. Returns the parsed value or the error for each source, with any
+/// warnings.
 fn outcomes(
     settings: &mut Settings,
     command: &str,

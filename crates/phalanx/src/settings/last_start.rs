@@ -1,7 +1,8 @@
-//! The settings with which the node last started. Other commands find the node by them.
+//! Saves and reuses the settings that the node last started with (`last-start.toml`). Other commands use them to find the node.
 //!
-//! A start that names a beacon node, in any source, is complete: `up` carries over only the alert flags, and `run` nothing. A start
-//! that names none reuses the last one, except for values that turn a protection off. Every dropped setting gets a warning.
+//! If any source sets a beacon node, the start is treated as fully specified: `up` carries over only the alert flags, and `run` carries
+//! over nothing. Otherwise the last start's settings are reused, except for values that disable a protection. Every dropped setting
+//! produces a warning.
 
 pub(super) mod migrated_lines;
 mod migration;
@@ -22,11 +23,11 @@ use super::value::{is_path, switch};
 use super::{Origin, Setting, Settings};
 use crate::arguments::protections;
 
-/// What finds this file, and confirmations that hold for one start.
+/// The flags that are never saved in `last-start.toml`: those that locate the file, and confirmations that are valid for one start only.
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
 
-/// The flags that outlast a complete command line, because nobody notices when alerts stop.
+/// The flags that `up` carries over even when a start is fully specified, because nobody notices when alerts stop.
 const CARRIED_OVER: [&str; 2] = ["notify", "heartbeat"];
 
 /// Flags whose default is a file in the node's directory.
@@ -34,7 +35,7 @@ const BESIDE_LOCK: [(&str, &str); 2] =
     [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
-    /// Returns whether the last start is repeated.
+    /// Reads `last-start.toml` and applies the settings that carry over. Returns true if this command repeats the last start.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
         let last = match LastStart::read(directory, &mut self.warnings) {
             Ok(Some(last)) => last,
@@ -72,7 +73,7 @@ impl Settings {
         Ok(repeats)
     }
 
-    /// Whether a command that repeats the last start takes this setting from it.
+    /// Returns true if a command that repeats the last start should reuse this saved setting.
     fn reuses(&self, name: &str, value: &str, directory: &Path) -> bool {
         let last = &self.last_start;
 
@@ -105,13 +106,15 @@ impl Settings {
         protections::of(run.clone()).contains(&(name.to_owned(), number))
     }
 
-    /// Early releases did not record the command. There, it is a node that `phalanx up` created and that signed with keystores.
+    /// Returns true if the last start was made by `phalanx up`. Early releases did not record the command, so this is also assumed for a
+    /// node that `phalanx up` created and that signed with keystores.
     pub(super) fn was_started_by_up(&self) -> bool {
         self.last_start.is_by_up
             || (self.has_keystores_of_up && self.last_start.values.contains_key("validator-keys-dir"))
     }
 
-    /// Warns of each setting of the last start that this one goes without. Call it once the defaults are set, since they were saved too.
+    /// Warns about each setting of the last start that this start drops. Call it after the defaults are set, because defaults are saved
+    /// too.
     pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path, repeats: bool) {
         if !self.follows(Rule::StartsNode) {
             return;
@@ -140,7 +143,7 @@ impl Settings {
         self.warnings.extend(warnings);
     }
 
-    /// Whether the value is no longer in effect, although the operator has not changed it where it came from.
+    /// Returns true if a saved value is no longer in effect, although the operator has not changed it at its source.
     fn is_dropped(&self, name: &str, value: &str, directory: &Path) -> bool {
         let Some(flag) = self.flag(name) else { return false };
         let is_replaced = self.given(name).is_some_and(|setting| {
@@ -169,8 +172,8 @@ impl Settings {
         now == value || (flag.is_require_equals_set() && switch(now.as_ref()) == switch(value.as_ref()))
     }
 
-    /// Whether the file at which a start has failed is a path that does not exist, among settings that have changed since the last start. With
-    /// unchanged settings, or without the node's own files, a disk may only be mounted late.
+    /// Returns true if the start probably failed on `file` because of a typo: a path setting has changed since the last start, and the path
+    /// does not exist. If the setting is unchanged, or the node's own files are missing too, a disk may simply not be mounted yet.
     pub(crate) fn is_mistyped_path(&self, file: &Path) -> bool {
         let Some(directory) = self.path("data-dir") else { return false };
         if !self.follows(Rule::StartsNode) {
@@ -199,7 +202,7 @@ impl Settings {
         self.path("lock-file").is_some_and(|lock| lock.exists()) && self.taken.iter().any(is_mistyped)
     }
 
-    /// Whether this is the node's own directory of keystores, and not a copy that was named for this command alone.
+    /// Returns true if `named` is the node's own keystore directory, rather than a copy that was specified only for this command.
     pub(crate) fn is_own_keystores(&self, named: &Path) -> bool {
         const FLAG: &str = "validator-keys-dir";
         if !self
@@ -215,7 +218,8 @@ impl Settings {
         file::is_same(named, &directory.join(own.as_deref().unwrap_or(names::KEYSTORES)))
     }
 
-    /// Writes the file. Only its owner can read it, because addresses and headers may have secrets. A node runs without it too.
+    /// Writes `last-start.toml`, readable only by its owner because URLs and headers may contain secrets. A failure is only logged, since
+    /// the node can run without the file.
     pub(crate) fn save(&self) {
         let Some(directory) = self.path("data-dir") else { return };
         let path = directory.join(names::LAST_START);
@@ -260,7 +264,8 @@ impl Settings {
         let whole = |path: &Path| absolute(path).unwrap_or_else(|_| path.into());
         let mut start = LastStart { is_by_up: self.follows(Rule::SetsUpNode), ..LastStart::default() };
         for Setting { name, value, origin } in &self.taken {
-            // Every command reads the node's own file. The beacon nodes are saved to tell whose the saved headers are.
+            // Every command reads the node's own file anyway. The beacon nodes are still saved, to record which ones the saved headers are
+            // for.
             let is_in_directory = match origin {
                 _ if name == ENDPOINTS => false,
                 Origin::NodeFile(_) => true,
@@ -298,7 +303,7 @@ impl Settings {
 }
 
 impl Origin {
-    /// Whether it is the configuration file in the node's directory.
+    /// Returns true if the source is the `phalanx.toml` in the node's directory.
     fn is_own_file(&self, directory: &Path) -> bool {
         match self {
             Origin::File(path) | Origin::NodeFile(path) => {
@@ -309,17 +314,18 @@ impl Origin {
     }
 }
 
-/// The first beacon node with which the node in this directory last started.
+/// Returns the first beacon node URL in this directory's `last-start.toml`.
 pub(crate) fn first_beacon_node(directory: &Path) -> Option<url::Url> {
     LastStart::read_or_default(directory).values.get(ENDPOINTS)?.split(',').next()?.parse().ok()
 }
 
-/// Only the names: the values may be secrets.
+/// Formats flag names for a message. Values are left out because they may be secrets.
 fn flag_list(names: &BTreeSet<String>) -> String {
     Vec::from_iter(names.iter().map(|name| format!("--{name}"))).join(", ")
 }
 
-/// Whether another process finds the same content there. From `/dev/stdin` it would take its own input for the passphrase.
+/// Returns true if another process would read the same content from this path. With `/dev/stdin`, for example, it would mistake its own
+/// input for the passphrase.
 fn is_lasting_file(path: &Path) -> bool {
     let is_of_process =
         path.starts_with("/proc") || (path.starts_with("/dev") && !path.starts_with("/dev/shm"));

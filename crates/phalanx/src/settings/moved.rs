@@ -1,4 +1,4 @@
-//! Adapts the configuration files of a node to the directory into which it is restored. They may name any place of the old machine.
+//! Adapts a node's config files to the directory that it is restored into. The files may refer to arbitrary paths on the old machine.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,13 +14,13 @@ use super::last_start::record::{mark_restored, with_unmigrated_flags};
 use super::value::is_path;
 use crate::arguments::Arguments;
 
-/// Flags whose files are where their defaults say.
+/// Path flags that a restore drops without a warning, because the restored files are at the default locations.
 const DEFAULTS: [&str; 4] = ["data-dir", "config-file", "slashing-ledger-file", "overrides-file"];
 
-/// Flags that would skip a precaution of a restored node.
+/// Flags that a restore drops, because they would skip a safety check on the restored node.
 const SHORTCUTS: [&str; 2] = ["trust-ledger", "doppelganger-epochs"];
 
-/// Adapts the files in the backup. Returns a warning for each setting that is lost.
+/// Rewrites the config files in the backup for the new directory. Returns a warning for each setting that is dropped.
 pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     let mut warnings = Vec::new();
     for name in [names::CONFIGURATION, names::LAST_START] {
@@ -47,8 +47,8 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     warnings
 }
 
-/// Moves the migrated addresses from `phalanx.toml` back into `last-start.toml`. As in 0.7.0, a plain `up` then reuses them, and one that
-/// names a beacon node does not, because it may run on another machine. Returns the flags that could not be moved.
+/// Moves the migrated addresses from `phalanx.toml` back into `last-start.toml`. As in 0.7.0, a plain `up` then reuses them, but an `up`
+/// that sets a beacon node does not, because it may be on another machine. Returns the flags that could not be moved.
 pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {
     let Some(own) = own else { return Vec::new() };
     let (text, addresses) = without_machine_addresses(own);
@@ -66,7 +66,7 @@ pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&
     addresses.into_keys().collect()
 }
 
-/// Where the restored directory has the file that this flag names.
+/// Returns the path of this flag's file within the restored directory, or `None` if the backup does not have the file.
 fn place_of(flag: &str, backup: &Backup) -> Option<String> {
     match flag {
         "lock-file" => Some(names::LOCK.to_owned()),
@@ -77,7 +77,8 @@ fn place_of(flag: &str, backup: &Backup) -> Option<String> {
     }
 }
 
-/// The text with all paths inside the directory, and the keys that had to go. Comments and order stay.
+/// Rewrites a config file so that all paths point into the restored directory, preserving comments and order. Returns the new text and the
+/// keys that were dropped, or `None` if the text is not valid TOML.
 pub(super) fn adapted(
     text: &str,
     place_of: impl Fn(&str) -> Option<String>,

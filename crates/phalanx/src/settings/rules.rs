@@ -1,39 +1,39 @@
-//! All ways in which commands differ in how they read their settings. Most of them keep what earlier releases did.
+//! The per-command differences in how settings are resolved. Most exist for compatibility with earlier releases.
 
 use super::Settings;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// The last start is repeated only if no beacon node is named, and the settings that are dropped otherwise get a warning.
+    /// The command reuses the last start's settings only if no beacon node is set. Otherwise it warns about the settings that it drops.
     StartsNode,
-    /// Charon's variables and files cannot name keystores. Compose files set these for other commands, and they must not make a node sign
-    /// beside its validator client.
+    /// Keystore settings in Charon's variables and files are ignored. Compose files set them for other commands, and they must not make a
+    /// node sign alongside its validator client.
     TakesNoKeystoresFromCharon,
-    /// A wrong value of a flag that was once ignored is only a warning.
+    /// For flags that an earlier release ignored, an invalid value is only a warning.
     ExcusesOnceIgnoredFlags,
-    /// A `phalanx.toml` in the node's directory that cannot be read is an error, and not a warning.
+    /// An unreadable `phalanx.toml` in the node's directory is an error instead of a warning.
     NeedsNodeFile,
-    /// The default paths of the lock and the key give way to `--data-dir`, even if they were written out.
+    /// `--data-dir` overrides the default paths of the lock and the identity key, even if those paths were given explicitly.
     DropsDefaultPaths,
-    /// `data-dir` counts from every source, also beside a node in the default directory.
+    /// `data-dir` applies from any source, even if the default directory also contains a node.
     AlwaysTakesDataDir,
-    /// `--data-dir` has to exist, because the command goes on without a lock and would report on another node.
+    /// `--data-dir` must exist, because the command can run without a lock and would otherwise report on another node.
     NeedsNamedDirectory,
-    /// The command refuses to choose between two nodes.
+    /// The command fails if `data-dir` from a variable or a file points to one node while the default directory contains another.
     RefusesTwoNodes,
-    /// A cluster file that is named may be of any cluster and network, so the node's settings do not apply to it.
+    /// A cluster file given as an argument may belong to any cluster and network, so the node's settings are not applied to it.
     TakesAnyClusterFile,
-    /// The directory may have no node yet. The node listens on the default port, and signs with its own keystores.
+    /// The directory need not contain a node yet. By default, the node listens on the standard P2P port and signs with its own keystores.
     SetsUpNode,
-    /// The command examines a node as `phalanx up` would run it, unless something shows that it is run otherwise.
+    /// The command checks the node with the defaults of `phalanx up`, unless there is evidence that the node is run differently.
     AssumesSetUp,
-    /// The command examines a node as `phalanx up` would run it if that made the last start.
+    /// The command checks the node with the defaults of `phalanx up` if the node was last started by `phalanx up`.
     FollowsLastStart,
-    /// The flags of Charon that it ignores are those of a ceremony.
+    /// The command accepts and ignores flags of Charon's `create dkg`, rather than those of Charon's `run`.
     IgnoresCeremonyFlags,
 }
 
-/// The commands of each rule. A name stands for its subcommands too.
+/// The commands that each rule applies to. A command's name also covers its subcommands.
 const COMMANDS: [(Rule, &[&str]); 13] = [
     (Rule::StartsNode, &["run", "up", "config check"]),
     (Rule::TakesNoKeystoresFromCharon, &["run", "config check"]),

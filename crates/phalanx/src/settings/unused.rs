@@ -1,4 +1,4 @@
-//! Names the settings that have no effect, with the reason.
+//! Warns about settings that have no effect, and explains why.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -59,15 +59,15 @@ pub(crate) const IGNORED: &[(&str, &str)] = &[
     ("simnet-validator-mock", "there is no simnet; see phalanx devnet"),
 ];
 
-/// The same for Charon's `create dkg`.
+/// Flags of Charon's `create dkg` that Phalanx accepts and ignores, each with the reason.
 const IGNORED_BY_DKG: &[(&str, &str)] = &[
     ("publish", "there is no central service; send the definition to the operators yourself"),
     ("publish-address", "there is no central service"),
     ("execution-client-rpc-endpoint", "wallets sign later; see phalanx cluster sign"),
 ];
 
-/// Settings of a node, each with the one that it needs. The limits on bids need none, because the peers or the cluster's list can
-/// switch bids on.
+/// Pairs of a node setting and the setting that it requires. The bid limits are not listed, because the peers or the cluster's builder list
+/// can enable bids.
 const NEEDS: [(&str, &str); 9] = [
     ("builder-urls", "builder-api"),
     ("validator-keys-password-file", "validator-keys-dir"),
@@ -81,7 +81,7 @@ const NEEDS: [(&str, &str); 9] = [
 ];
 
 impl Settings {
-    /// Why the command ignores this flag of Charon.
+    /// Returns the reason why the command ignores this Charon flag, or `None` if it is not an ignored flag.
     pub(super) fn ignores(&self, name: &str) -> Option<&'static str> {
         let table = if self.follows(Rule::IgnoresCeremonyFlags) {
             IGNORED_BY_DKG
@@ -93,8 +93,8 @@ impl Settings {
         table.iter().find(|(ignored, _)| *ignored == name).map(|(_, why)| *why)
     }
 
-    /// Reports a setting that the command does not take. All commands share the files and variables, so only a node names those
-    /// of other commands: it runs for months on what its operator believes to be set.
+    /// Reports a setting that the command does not accept. All commands share the config files and variables, so only a node warns about
+    /// other commands' settings: it runs for months while its operator believes that they apply.
     pub(super) fn report_unused(&mut self, setting: &Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         let origin = &setting.origin;
@@ -138,7 +138,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Reports a flag of the command `other` among a node's settings.
+    /// Reports a setting that was given to a node but belongs to the command `other`.
     fn report_foreign(&mut self, setting: &Setting, other: &str) {
         let name = setting.name.as_str();
         if self.program.find_subcommand("up").is_some_and(|up| has_variable(up, name)) {
@@ -192,8 +192,8 @@ impl Settings {
         }
     }
 
-    /// Reports a setting that is unknown or invalid, although the command goes on without it. A variable gets only the warning, because
-    /// compose files and Kubernetes set others with the same prefix.
+    /// Reports an unknown or invalid setting that the command ignores. Only config file lines are also recorded in `mistakes`, because
+    /// compose files and Kubernetes set unrelated variables with the same prefix.
     pub(super) fn report_mistake(&mut self, origin: &Origin, warning: String) {
         if origin.is_operators_file() && !self.mistakes.contains(&warning) {
             self.mistakes.push(warning.clone());
@@ -201,7 +201,8 @@ impl Settings {
         self.warn_once(warning);
     }
 
-    /// `config check` names a line that an earlier source overrides. For other commands that is the usual way to change one setting.
+    /// Warns about a config file line that a higher-priority source overrides. Only `config check` does so, because for other commands
+    /// overriding is the normal way to change one setting.
     pub(super) fn report_overridden(&mut self, setting: &Setting) {
         let is_default = self.package_defaults.contains(setting) || self.fleet_ports.contains(setting);
         if !self.is_one_of(&["config check"]) || !setting.origin.is_operators_file() || is_default {
@@ -255,7 +256,7 @@ impl Settings {
         self.warnings.extend(self.unreachable_address());
     }
 
-    /// A warning if the peers are told an address at which nothing listens.
+    /// Returns a warning if the node advertises an external address to its peers but does not listen on it.
     fn unreachable_address(&self) -> Option<String> {
         let external = self.get("p2p-external-ip").or(self.get("p2p-external-hostname"))?;
         let default =
@@ -303,7 +304,7 @@ fn has_variable(command: &Command, name: &str) -> bool {
     command.get_arguments().any(is_it) || command.get_subcommands().any(|inner| has_variable(inner, name))
 }
 
-/// The first command that has a flag or a variable of this name.
+/// Returns the name of the first command that has a flag or an environment variable with this name.
 fn command_with(command: &Command, name: &str) -> Option<String> {
     let variable = format!("PHALANX_{}", name.to_uppercase().replace('-', "_"));
     if command.get_arguments().any(|flag| is_named(flag, name) || flag.get_env() == Some(variable.as_ref())) {

@@ -1,4 +1,4 @@
-//! Reads a value as it was meant, and names values that were probably meant otherwise.
+//! Normalises setting values (quotes, list separators, paths), and warns about values that are valid but probably a mistake.
 
 use std::any::TypeId;
 use std::ffi::OsStr;
@@ -24,19 +24,21 @@ use crate::errors::wrong_usage;
 /// Flags that the first release of `phalanx run` ignored, with any value or none.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
 
-/// The one flag of a node that an empty value does not switch off.
+/// A node flag that cannot be turned off with an empty value, since that would open the validator API to any client.
 pub(super) const CLIENT_CA_FILE: &str = "vc-tls-client-ca-file";
 
-/// Earlier releases took any address here, and most commands never ask it.
+/// The execution client flag. An invalid value is only a warning, because earlier releases accepted any address and most commands never use
+/// it.
 const EXECUTION_NODE: &str = "execution-client-rpc-endpoint";
 
-/// Flags whose value on the command line is any text, also an empty one.
+/// Flags whose command-line value is used verbatim, even if it is empty.
 const TEXTS: [&str; 6] = ["graffiti", "nickname", "name", "network", "accept-terms", CLIENTS];
 
-/// A list by position, whose empty items count.
+/// A list flag whose items are matched to beacon nodes by position, so empty items are significant.
 const CLIENTS: &str = "beacon-node-clients";
 
-/// The usual numbers of flags beside zero, with durations in milliseconds. Others are most likely in another unit.
+/// The plausible non-zero range of some numeric flags (durations in milliseconds), and the hint to show otherwise. A value outside the
+/// range is most likely in the wrong unit.
 const USUAL: [(&str, RangeInclusive<u64>, &str); 7] = [
     ("builder-min-bid", 1_000..=10_000_000_000, "the unit is Gwei (0.01 ETH is 10000000)"),
     (
@@ -52,7 +54,7 @@ const USUAL: [(&str, RangeInclusive<u64>, &str); 7] = [
 ];
 
 impl Settings {
-    /// Takes a setting of one of the command's flags, unless it says nothing.
+    /// Normalises and validates a setting for one of the command's flags, and puts it into effect unless it is empty.
     pub(super) fn take(&mut self, mut setting: Setting) -> anyhow::Result<()> {
         let flag = self.flag(&setting.name).expect("only flags of the command are taken").clone();
         let is_flag = setting.origin == Origin::Flag;
@@ -118,8 +120,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Service files switch a node's features off with empty flags. Elsewhere the default could be the opposite of what an unset
-    /// shell variable was meant to say: an exit that is sent and not written, or a validator API that is open to all.
+    /// Handles an empty value. Service files use empty flags to turn node features off. Most other empty flags are errors, because an unset
+    /// shell variable could select a dangerous default: an exit that is broadcast instead of saved, or a validator API that is open to all.
     fn leave_unset(&mut self, setting: Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         if setting.origin == Origin::Flag {
@@ -146,7 +148,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Expands the home directory where no shell has. A path in a file of the node's directory starts there.
+    /// Resolves a path setting. Expands the home directory if no shell did. A relative path from a file in the node's directory is resolved
+    /// against that directory.
     fn whole_path(&mut self, setting: &Setting) -> anyhow::Result<PathBuf> {
         let path = PathBuf::from(&setting.value);
         if let Some(rest) = path::below_home(&path) {
@@ -183,7 +186,7 @@ pub(super) fn is_service(flag: &Arg) -> bool {
     is::<Secret<Url>>(flag) || is::<Secret<Receiver>>(flag) || is::<Secret<RelaySource>>(flag)
 }
 
-/// What a word says as the value of a switch.
+/// Parses a boolean value such as `true`, `yes`, `on` or `1`.
 pub(super) fn switch(word: &OsStr) -> Option<bool> {
     match word.to_str()?.to_lowercase().as_str() {
         "true" | "t" | "yes" | "y" | "on" | "1" => Some(true),
@@ -192,7 +195,7 @@ pub(super) fn switch(word: &OsStr) -> Option<bool> {
     }
 }
 
-/// The list with commas between all items, also where it had spaces or lines.
+/// Normalises a list so that all items are separated by commas, including those separated by spaces or newlines.
 pub(super) fn list(flag: &Arg, text: &str, keeps_empty: bool) -> String {
     let takes = |text: &str| parsed(flag, text.as_ref()).is_ok();
     let mut items: Vec<String> = Vec::new();
@@ -215,7 +218,7 @@ pub(super) fn list(flag: &Arg, text: &str, keeps_empty: bool) -> String {
     items.join(",")
 }
 
-/// Whether a list of deposits is rather one amount with a separator, as in `1,024` or `1,500 ETH`.
+/// Returns true if a list of deposits looks like one amount with a thousands separator, as in `1,024` or `1,500 ETH`.
 fn is_one_number(list: &str) -> bool {
     let has_unit = |item: &str| item.contains(char::is_alphabetic);
     let mut pairs = list.split(',').zip(list.split(',').skip(1));
@@ -225,7 +228,8 @@ fn is_one_number(list: &str) -> bool {
     })
 }
 
-/// The addresses between two commas. A space may also be part of a password.
+/// Splits one comma-separated item into URLs at whitespace and semicolons. Leaves it whole unless every part looks like an address, because
+/// a space may be part of a password.
 fn addresses(item: &str) -> Vec<String> {
     let words =
         item.split(|letter: char| letter.is_whitespace() || letter == ';').filter(|word| !word.is_empty());
@@ -238,7 +242,7 @@ fn begins_address(word: &str) -> bool {
     word.starts_with('/') || scheme.is_some_and(|scheme| !scheme.contains(['/', '=', '?', '@']))
 }
 
-/// Whether the comma between them is part of an address: of its query or of its password.
+/// Returns true if the comma between `address` and `rest` is part of the URL's query or password, rather than a separator.
 fn continues(address: &str, rest: &str) -> bool {
     let first = rest.split_whitespace().next().unwrap_or_default();
     let Some((_, after_scheme)) = address.split_once("://") else { return false };
@@ -247,7 +251,7 @@ fn continues(address: &str, rest: &str) -> bool {
     (after_scheme.contains('?') || is_in_password) && !begins_address(&with_scheme(first))
 }
 
-/// What the flag's reader makes of this value, under the id `value`, or why it does not take it.
+/// Runs the flag's value parser on this value. Returns the result under the ID `value`, or the parser's error message.
 pub(super) fn parsed(flag: &Arg, value: &OsStr) -> Result<ArgMatches, String> {
     let name = flag.get_long().unwrap_or("value").to_owned();
     let word: std::ffi::OsString = [format!("--{name}=").as_ref(), value].into_iter().collect();
@@ -258,7 +262,7 @@ pub(super) fn parsed(flag: &Arg, value: &OsStr) -> Result<ArgMatches, String> {
     parsed.map_err(|error| in_short(&crate::arguments::without_secrets(error)))
 }
 
-/// Fails for addresses of builders at which the start would fail.
+/// Rejects builder URLs that would make the node fail at startup.
 fn usable_builders(parsed: ArgMatches) -> Result<ArgMatches, String> {
     for address in parsed.try_get_many::<Secret<Url>>("value").ok().flatten().into_iter().flatten() {
         store::builders::from_url(&address.0)?;
@@ -266,7 +270,7 @@ fn usable_builders(parsed: ArgMatches) -> Result<ArgMatches, String> {
     Ok(parsed)
 }
 
-/// A warning about a value that the flag takes, and that can hardly be meant.
+/// Returns a warning if a value is valid but almost certainly a mistake.
 fn doubt(flag: &Arg, setting: &Setting, parsed: &ArgMatches) -> Option<String> {
     fn get<T: Copy + Send + Sync + 'static>(parsed: &ArgMatches) -> Option<T> {
         parsed.try_get_one("value").ok()?.copied()

@@ -1,4 +1,4 @@
-//! Finds the command and its flags on the command line. What is wrong there is left for clap to report.
+//! Scans the command line for the subcommand and its flags. Errors are left for clap to report.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
@@ -11,7 +11,8 @@ use super::{Origin, Setting, Settings};
 use crate::arguments::values::path::at_home;
 
 impl Settings {
-    /// `phalanx validators` without a further command means `phalanx validators list`. Its help shows all its commands.
+    /// Expands `phalanx validators` without a subcommand to `phalanx validators list`. Help requests are left alone, so that they show all
+    /// subcommands.
     pub(super) fn with_default_command(&self, mut words: Vec<OsString>) -> Vec<OsString> {
         let first = words.iter().skip(1).position(|word| self.program.find_subcommand(word).is_some());
         let Some(after) = first.map(|at| at + 2).filter(|after| words[after - 1] == "validators") else {
@@ -31,7 +32,7 @@ impl Settings {
         words
     }
 
-    /// Returns the flags that have a value. `None` if the words name no complete command.
+    /// Scans the command line and returns the flags that have a value. Returns `None` if a subcommand is missing.
     pub(super) fn read_words(&mut self, words: &[OsString]) -> Option<Vec<Setting>> {
         let mut command = self.program.clone();
         let mut given = Vec::new();
@@ -85,7 +86,7 @@ impl Settings {
         if command.has_subcommands() { None } else { Some(given) }
     }
 
-    /// The name and the attached value in `--name`, `--name=value`, `-n`, `-nvalue` or `-n=value`.
+    /// Splits `--name`, `--name=value`, `-n`, `-nvalue` or `-n=value` into the long flag name and the attached value.
     fn split(&self, word: &OsStr) -> Option<(String, Option<OsString>)> {
         let owned = |bytes: &[u8]| OsStr::from_bytes(bytes).to_owned();
         if let Some(long) = word.as_bytes().strip_prefix(b"--") {

@@ -144,7 +144,7 @@ fn the_sixth_format_is_restored_with_its_builders() {
     assert_eq!(list.builders.iter().map(|builder| builder.name()).collect::<Vec<_>>(), ["relay.example"]);
 }
 
-/// The samples pin the formats: a backup of a cluster's first day, and its parcel after new shares.
+/// The sample files pin the formats: a backup from a cluster's first day, and its share bundle after resharing.
 #[test]
 #[ignore = "takes over five seconds"]
 fn the_third_format_is_restored_with_a_bundle_that_fits_it_and_with_no_other() {

@@ -1,4 +1,4 @@
-//! What a running node tells its peers of its backup, compared with the file that `phalanx backup` has written.
+//! Tests that what a running node reports to its peers about its backup matches the file that `phalanx backup` wrote.
 
 use std::fs;
 use std::path::Path;
@@ -53,7 +53,7 @@ fn a_node_notifies_its_peers_of_a_backup_only_while_the_latest_file_has_all_its_
         running
     };
     let _running = start(&node, ["--p2p-tcp-address", &p2p, "--monitoring-address", &monitoring]);
-    // A peer asks as soon as it connects, and later only at long intervals.
+    // A peer queries the backup state as soon as it connects, and then only at long intervals.
     let is_reported = |expected: bool, case: &str| {
         wait_until(|| has_backup_by(&monitoring) == expected);
         let (peers, own) = (format!("1={p2p}"), free_address());
@@ -86,7 +86,7 @@ fn a_node_notifies_its_peers_of_a_backup_only_while_the_latest_file_has_all_its_
     }
 
     let remote = format!("--web3signer-url={}", beacon_node::nowhere());
-    // The last two numbers count the shares in the file, and the backups for which the node then seals its parcels.
+    // The last two numbers are the shares in the file, and the backups that the node then encrypts its share bundles to.
     for (keystores, flags, shares, recipients) in [
         (&all, &[][..], 2, 1),
         (&one, &["--without-key-shares"], 1, 2),
@@ -101,7 +101,7 @@ fn a_node_notifies_its_peers_of_a_backup_only_while_the_latest_file_has_all_its_
         assert_eq!(noted.recipients(Root::ZERO, false).len(), recipients, "{flags:?}");
         is_reported(shares == 2, &format!("{flags:?}"));
         fs::remove_file(&file).expect("it was there");
-        // The next answer is a change, so it cannot come from an earlier reading of the disk.
+        // The next response differs, so it cannot come from an earlier read of the disk.
         backups::note_backup(&data, lock_hash, &[lock_hash]).expect("written");
         wait_until(|| has_backup_by(&monitoring));
     }

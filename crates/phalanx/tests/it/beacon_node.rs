@@ -1,4 +1,4 @@
-//! A mock of a beacon node with the answers that a starting node needs.
+//! A mock beacon node that serves the responses a node needs at startup.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -30,7 +30,7 @@ pub(crate) const LIMITED: &str = "/limited";
 struct World {
     genesis: Genesis,
     validators: Vec<Value>,
-    /// The deposit queue, if the mock tells it.
+    /// The deposit queue, if the mock serves one.
     queue: Option<Vec<Value>>,
     exits: Arc<Mutex<Vec<Value>>>,
     reported: ReportedSpec,
@@ -112,7 +112,7 @@ pub(crate) fn start_locked() -> String {
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let head = BufReader::new(&stream).lines().map_while(Result::ok);
-            // The request has to be read, or the answer is lost when the connection closes.
+            // The request must be read, or the response is lost when the connection closes.
             head.take_while(|line| !line.is_empty()).for_each(drop);
             let _ = (&stream)
                 .write_all(b"HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");

@@ -1,4 +1,4 @@
-//! No beacon node and no file tells a command another time than the chain's.
+//! Tests that neither a beacon node nor a file can make a command use a different time than the chain's.
 
 use std::fs;
 

@@ -1,4 +1,5 @@
-//! `phalanx suggest`, `approve`, `decline`, `retract` and `changes`. The tests carry the statements, as nodes would.
+//! Tests `phalanx suggest`, `approve`, `decline`, `retract` and `changes`. The tests copy the signed messages between directories, in place
+//! of running nodes.
 
 mod approvals;
 mod builders;
@@ -46,7 +47,7 @@ impl Scene {
         finish(phalanx().current_dir(self.node(node)).args(words.split(' ')))
     }
 
-    /// Runs a command at a terminal, types the answer, and returns the screen.
+    /// Runs a command in a terminal, types `response` at its prompt, and returns the output up to the prompt.
     fn typed(&self, node: usize, words: &str, response: &str) -> String {
         let mut command = phalanx();
         command.args(words.split(' ')).current_dir(self.node(node));
@@ -68,7 +69,7 @@ impl Scene {
         cluster_files::load_key(&self.node(node).join(names::PRIVATE_KEY)).expect("a key")
     }
 
-    /// Gives every node the statements of all.
+    /// Copies every node's signed messages to all other nodes.
     fn exchange(&self) {
         let mut pools: Vec<StoredPool> = (0..4).map(|node| self.pool(node)).collect();
         let entries = pools.iter().flat_map(|stored| stored.pool.entries());

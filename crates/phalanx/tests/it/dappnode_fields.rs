@@ -1,4 +1,4 @@
-//! The one-time fields of the DAppNode package: what its entry point asks of `phalanx`, and when. A stub records the calls.
+//! Tests the one-time fields of the DAppNode package: which `phalanx` commands its entry point runs, and when. A stub records the calls.
 #![cfg(target_os = "linux")]
 
 use std::fs;

@@ -25,7 +25,7 @@ fn node() -> ((Running, TempDir), String) {
     ((running, place), address)
 }
 
-/// The lines of the answer.
+/// Sends an HTTP request and returns the lines of the response.
 fn send_request(address: &str, request: &str, headers: &str) -> impl Iterator<Item = String> + use<> {
     let mut stream = TcpStream::connect(address).expect("the node listens");
     stream.set_read_timeout(Some(step_limit())).expect("a timeout");
@@ -72,7 +72,7 @@ fn the_page_gets_the_validators_a_page_at_a_time_and_other_readers_get_all() {
     let (_node, address) = node();
     let json = |path| serde_json::from_str::<serde_json::Value>(&get(&address, path).1).expect("JSON");
     let until = Instant::now() + step_limit();
-    // The node tells the stages only after it has asked about the queues.
+    // The node reports the stages only after it has fetched the queues.
     while json("/validators.json")["found"] == 0 {
         assert!(Instant::now() < until, "the stages stay unknown");
         std::thread::sleep(Duration::from_millis(50));

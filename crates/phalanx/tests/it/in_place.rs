@@ -55,7 +55,7 @@ impl Cluster {
         self.place.path().join(format!("cluster/node{node}"))
     }
 
-    /// The directory of the node's only former lock.
+    /// Returns the directory of the node's only previous lock.
     fn previous_lock_directory(&self, node: usize) -> PathBuf {
         let mut all =
             std::fs::read_dir(self.directory(node).join("former-locks")).expect("it is there").flatten();
@@ -220,7 +220,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     drop(cluster.start(3));
     let mut nodes: Vec<Running> = (0..3).map(|node| cluster.start(node)).collect();
     let id = cluster.agree(&[0, 1, 2], &["new-shares"]);
-    // Operator 3 approves with its node off, and only its statement gets out.
+    // Operator 3 approves while its node is off, and only its signed approval reaches the others.
     let pool =
         |node| std::fs::read_dir(cluster.directory(node).join("changes")).expect("it is there").flatten();
     let copy = |from: usize, to: usize, ending: &str| {
@@ -299,7 +299,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     cluster.lose_disk_and_restore(3);
     assert!(cluster.start(3).wait_for("Node started").contains("validators=3"));
 
-    // The operator drops its first backup and moves, so only the peers still have the parcel for that backup.
+    // The operator discards its first backup and moves, so only the peers still have the share bundle for that backup.
     let bundle = |node: usize| {
         let files =
             std::fs::read_dir(cluster.directory(node).join("parcels")).expect("it is there").flatten();

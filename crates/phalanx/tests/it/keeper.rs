@@ -38,7 +38,7 @@ fn send(signal: &str, process: u32) {
     );
 }
 
-/// An orphan may wait long until the system's first process takes notice of its end.
+/// Returns true if the process has exited. Zombies count, because init may take a long time to reap an orphan.
 fn has_ended(process: u32) -> bool {
     fs::read_to_string(format!("/proc/{process}/status")).map_or(true, |status| status.contains("State:\tZ"))
 }

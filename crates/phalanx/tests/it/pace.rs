@@ -39,7 +39,7 @@ pub(crate) fn process_limit() -> Duration {
     5 * step_limit()
 }
 
-/// Pauses between two tries, of which the last took this long. Many tries start a process, and the nodes need the processors.
+/// Sleeps between two attempts, in proportion to how long the last one took. Many attempts spawn a process, and the nodes need the CPU.
 pub(crate) fn sleep_after(last_try: Duration) {
     std::thread::sleep((3 * last_try).clamp(Duration::from_millis(20), Duration::from_millis(500)));
 }

@@ -80,7 +80,7 @@ fn idle_connections_do_not_use_up_the_files() {
         (0..count).map(|_| TcpStream::connect(address).expect("it listens")).collect()
     };
     let _idle = [connect(&api, 90), connect(&monitoring, 20)];
-    // These come last, so all others have been accepted when they are answered.
+    // These requests come last, so all other connections have been accepted by the time they complete.
     assert_eq!(get(&api, "/eth/v1/node/version").0, 200);
     let open = metric(&monitoring, "process_open_fds");
     // A quarter for the validator API, a sixteenth for monitoring, and a few that the node opens meanwhile.

@@ -18,7 +18,7 @@ use crate::pace::{process_limit, step_limit};
 /// An address without a known private key.
 pub(crate) const ADDRESS: &str = "0x00000000219ab540356cbb839cbe05303d7705fa";
 
-/// The program without the environment's variables. It asks no router to open a port, whatever it listens on.
+/// Returns a command for `phalanx` with a cleared environment. Port mapping is off, so it never contacts a router, whatever it listens on.
 pub(crate) fn phalanx() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_phalanx"));
     command.env_clear().env("PHALANX_P2P_PORT_MAPPING", "false").stdin(Stdio::null());
@@ -80,7 +80,7 @@ impl Said {
     fn failed(self, code: i32, parts: &[&str]) -> Said {
         assert_eq!(self.code, Some(code), "stdout: {}\nstderr: {}", self.stdout, self.stderr);
         assert!(self.stderr.contains("error: ") && !self.stderr.contains("panicked"), "{}", self.stderr);
-        // A part may reach from the cause into a remedy.
+        // An expected string may span the cause and a help line.
         let in_one_line = [". ", ": "].map(|mark| self.stderr.replace("\nhelp: ", mark));
         for part in parts {
             assert!(

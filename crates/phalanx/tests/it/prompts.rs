@@ -10,7 +10,7 @@ use crate::terminal::{self, read_until};
 fn only_the_right_word_after_the_prompt_confirms() {
     let (_place, cluster) = create(&[]);
     let (node, file) = (cluster.join("node0"), cluster.join("node0/fee-recipients-share1.json"));
-    // The command waits for this pipe, so the early word is certain to come before the question.
+    // The command blocks on this pipe, so the early "yes" is sure to arrive before the prompt.
     let (lock, pipe) = (node.join("cluster-lock.json"), node.join("lock-pipe"));
     assert!(std::process::Command::new("mkfifo").arg(&pipe).status().expect("mkfifo is there").success());
     for (last, confirms) in [("no\n", false), ("Yes\n", true)] {

@@ -1,4 +1,4 @@
-//! Tests `phalanx rehearsal`: what its chain tells, and which deposit files it takes.
+//! Tests `phalanx rehearsal`: what its chain reports, and which deposit files it accepts.
 
 #[cfg(target_os = "linux")]
 mod prompt;

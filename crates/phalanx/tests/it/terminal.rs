@@ -45,7 +45,7 @@ pub(crate) fn read_until(terminal: &mut File, words: &str) -> String {
     String::from_utf8_lossy(&screen).into_owned()
 }
 
-/// Runs a command to its end, types these lines when it asks for a confirmation, and returns the screen up to the question.
+/// Runs a command to completion, types these lines at its confirmation prompt, and returns the output up to the prompt.
 pub(crate) fn answered(command: Command, lines: &str) -> String {
     let (mut child, mut terminal) = start(command);
     let screen = read_until(&mut terminal, "to continue: ");

@@ -155,7 +155,7 @@ fn operators_compare_a_number_before_keys_are_made() {
     finish(&mut machines.up(1, &["--accept-terms", "12345"])).refused(&["has not confirmed"]);
     let mut nodes = vec![Running::start(&mut machines.first(&accept))];
     nodes.extend((1..3).map(|machine| Running::start(&mut machines.up(machine, &accept))));
-    // The hash of the terms confirms too, with a warning.
+    // The configuration hash also works as confirmation, with a warning.
     let hash =
         reported.split_whitespace().skip_while(|word| *word != "--accept-terms:").nth(1).expect("the hash");
     nodes.push(Running::start(&mut machines.up(3, &["--accept-terms", hash])));
@@ -254,7 +254,7 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
         &shown,
     );
 
-    // `phalanx check` finds keystores, port and peers in the directory, and asks the running node.
+    // `phalanx check` finds the keystores, port and peers in the directory, and queries the running node.
     let mut check = phalanx();
     check.args(["check", "--json", "--beacon-node", &machines.beacon_node, &machines.monitoring(1)]);
     let said = finish(check.arg("--data-dir").arg(machines.data(1))).stdout;

@@ -47,7 +47,7 @@ impl Scene {
     }
 }
 
-/// An execution node of Hoodi that answers each `eth_call` with this.
+/// Starts a mock Hoodi execution client that returns `result` for every `eth_call`.
 fn execution_node(result: String) -> String {
     let url = serve(move |request| {
         let result = if request.contains("eth_chainId") { "0x88bb0" } else { &result };

@@ -1,10 +1,10 @@
-//! An HTTP server with prepared answers.
+//! An HTTP server with canned responses.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 
-/// An HTTP answer.
+/// A canned HTTP response.
 pub(crate) struct HttpResponse {
     pub(crate) status: &'static str,
     pub(crate) headers: String,
@@ -12,7 +12,7 @@ pub(crate) struct HttpResponse {
 }
 
 impl HttpResponse {
-    /// An answer with status 200.
+    /// Creates a response with status 200.
     pub(crate) fn good(text: impl Into<String>) -> HttpResponse {
         HttpResponse { status: "200 OK", headers: String::new(), text: text.into() }
     }

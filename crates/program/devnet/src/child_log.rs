@@ -1,6 +1,7 @@
-//! Reads from the output of a child process why it has ended.
+//! Extracts the reason why a child process exited from its output.
 
-/// The end of the output, on one line. An error's `help:` lines come after its cause, so the last line alone would not do.
+/// Returns the last message in the output, joined into one line. An error's `help:` lines follow its cause, so the last line alone is not
+/// enough.
 pub fn last_message(output: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
     match lines.iter().rposition(|line| !line.starts_with("help: ")) {

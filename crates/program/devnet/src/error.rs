@@ -1,11 +1,11 @@
-//! Errors of a devnet.
+//! The devnet's error type.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use url::Url;
 
-/// Errors of a devnet.
+/// An error that prevents a devnet or a rehearsal from starting or continuing.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The options contradict each other or have impossible values.
@@ -14,9 +14,9 @@ pub enum Error {
     /// The Beacon API cannot listen on its address.
     #[error("cannot listen on {address} for the embedded chain: {why}")]
     Listen {
-        /// The address.
+        /// The address that could not be bound.
         address: SocketAddr,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         why: std::io::Error,
     },
     /// The embedded chain cannot start.
@@ -25,37 +25,37 @@ pub enum Error {
     /// A file or directory of the devnet cannot be used.
     #[error("{path}: {why}")]
     File {
-        /// The path.
+        /// The path of the file or directory.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         why: std::io::Error,
     },
-    /// The cluster cannot be made.
+    /// The cluster cannot be created.
     #[error(transparent)]
     Cluster(#[from] cluster::Error),
     /// The cluster's files cannot be written.
     #[error(transparent)]
     Files(#[from] store::Error),
-    /// The program of the nodes cannot be started.
+    /// A node's executable cannot be started.
     #[error("cannot start {program}: {why}")]
     Spawn {
-        /// The program.
+        /// The path of the executable.
         program: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         why: std::io::Error,
     },
     /// A node was not ready in time, or exited. Its log has the reason.
     #[error("{0}")]
     NotReady(String),
-    /// The given beacon node does not answer, or its answer is invalid.
+    /// The external beacon node did not respond, or its response was invalid.
     #[error("beacon node {}: {why}", https::web::shown(url))]
     BeaconNode {
-        /// Its URL.
+        /// The beacon node's URL.
         url: Url,
-        /// The reason.
+        /// Why the request failed.
         why: String,
     },
-    /// No chain of a rehearsal answers, or it refuses a request.
+    /// The rehearsal chain did not respond, or rejected a request.
     #[error("{0}")]
     Rehearsal(String),
     /// A process could not be traced.

@@ -1,7 +1,7 @@
-//! Which duties the blocks of a real chain include.
+//! Tracks which duties were included in the blocks of a real chain.
 //!
-//! A block names no validators, only positions in committees. So an epoch's duties have to be added before the blocks
-//! that include them, and fetched while the epoch runs: beacon nodes do not answer for older ones.
+//! A block identifies validators only by their committee positions. An epoch's duties must therefore be added before the blocks that
+//! include them, and fetched during that epoch, because beacon nodes do not serve older ones.
 
 mod beacon_node;
 
@@ -12,7 +12,7 @@ use eth::{Epoch, Slot, Spec, ValidatorIndex};
 pub use beacon::api::block::{Attestation, Block, Committee};
 pub use beacon_node::{BeaconNode, EpochDuties};
 
-/// The duties of a chain's validators and the blocks that include them.
+/// Matches a chain's blocks against its validators' duties, to find out which duties were included.
 #[derive(Debug)]
 pub struct Inclusion {
     slots_per_epoch: u64,
@@ -22,19 +22,19 @@ pub struct Inclusion {
     exits: BTreeSet<ValidatorIndex>,
 }
 
-/// A duty that a block can include.
+/// A duty that a block is expected to include, and whether one did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpectedDuty {
     /// The validator that has the duty.
     pub validator: ValidatorIndex,
-    /// The committee of an attester, or the position in the sync committee; 0 for a proposer.
+    /// An attester's committee index, or a position in the sync committee. 0 for a proposer.
     pub position: u64,
-    /// Whether a block includes it.
+    /// Whether a block has included the duty.
     pub is_included: bool,
 }
 
 impl Inclusion {
-    /// No duties and no blocks.
+    /// Creates an empty tracker.
     pub fn new(spec: &Spec) -> Inclusion {
         Inclusion {
             slots_per_epoch: spec.slots_per_epoch,
@@ -50,12 +50,12 @@ impl Inclusion {
         self.duties.contains_key(&epoch)
     }
 
-    /// Adds an epoch's duties. Later ones replace earlier ones, since a reorg may change them.
+    /// Adds an epoch's duties, replacing any that were added before, since a reorg may change them.
     pub fn add_duties(&mut self, duties: EpochDuties) {
         self.duties.insert(Epoch(duties.epoch), duties);
     }
 
-    /// Adds a block.
+    /// Adds a block, and records the attestations and exits that it includes.
     pub fn add_block(&mut self, block: Block) {
         for attestation in block.attestations() {
             let slot = attestation.slot();
@@ -67,19 +67,19 @@ impl Inclusion {
         self.blocks.insert(block.slot(), block);
     }
 
-    /// Drops everything before a slot, except exits.
+    /// Drops everything before `slot`, except exits.
     pub fn forget_before(&mut self, slot: Slot) {
         self.duties = self.duties.split_off(&self.epoch_of(slot));
         self.blocks = self.blocks.split_off(&slot);
         self.votes = self.votes.split_off(&(slot, ValidatorIndex(0)));
     }
 
-    /// The block of a slot.
+    /// Returns the block at this slot, if one was added.
     pub fn block(&self, slot: Slot) -> Option<&Block> {
         self.blocks.get(&slot)
     }
 
-    /// The duty to propose the block of a slot.
+    /// Returns the slot's proposer duty, if known.
     pub fn proposer(&self, slot: Slot) -> Option<ExpectedDuty> {
         let proposers = &self.duties.get(&self.epoch_of(slot))?.proposers;
         let validator = proposers.iter().find(|duty| duty.slot == slot)?.validator_index;
@@ -87,7 +87,7 @@ impl Inclusion {
         Some(ExpectedDuty { validator, position: 0, is_included })
     }
 
-    /// The duties to attest in a slot.
+    /// Returns the slot's attester duties.
     pub fn attesters(&self, slot: Slot) -> impl Iterator<Item = ExpectedDuty> {
         let committees =
             self.duties.get(&self.epoch_of(slot)).into_iter().flat_map(|duties| &duties.committees);
@@ -100,13 +100,13 @@ impl Inclusion {
         })
     }
 
-    /// The sync committee whose signatures the block of a slot includes, by position. It signs in the slot before.
+    /// Returns the sync committee whose signatures go into this slot's block, in position order. It signs in the previous slot.
     pub fn sync_committee(&self, slot: Slot) -> &[ValidatorIndex] {
         self.duties.get(&self.epoch_of(slot)).map_or(&[], |duties| &duties.sync_committee)
     }
 
-    /// The sync committee signatures that the block of a slot can include, by position. Without a block there are none:
-    /// that is not the committee's fault.
+    /// Returns the sync committee signatures expected in this slot's block, in position order. Empty if the slot has no block, since that
+    /// is not the committee's fault.
     pub fn sync_signatures(&self, slot: Slot) -> impl Iterator<Item = ExpectedDuty> {
         let bits = self.block(slot).map(Block::sync_bits).unwrap_or_default();
         let members = self.sync_committee(slot).iter().zip(bits);
@@ -117,15 +117,15 @@ impl Inclusion {
         })
     }
 
-    /// Who votes on the payload of a slot's block. Their positions in the committee are not known.
+    /// Returns the members of the slot's payload timeliness committee. Their positions in the committee are not known.
     pub fn payload_committee(&self, slot: Slot) -> impl Iterator<Item = ValidatorIndex> {
         let duties = self.duties.get(&self.epoch_of(slot)).into_iter();
         let members = duties.flat_map(|duties| &duties.payload_committee);
         members.filter(move |duty| duty.slot == slot).map(|duty| duty.validator_index)
     }
 
-    /// Whether the next block builds on the payload that the block of a slot promised. None before Gloas, without such a
-    /// block, and while there is no next one.
+    /// Returns whether the next block builds on the payload that this slot's block committed to. `None` before Gloas, if the slot has no
+    /// block, or if there is no next block yet.
     pub fn has_payload(&self, slot: Slot) -> Option<bool> {
         let promised = self.block(slot)?.bid()?.block_hash;
         let (_, next) = self.blocks.range(Slot(slot.0 + 1)..).next()?;

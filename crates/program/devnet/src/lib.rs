@@ -1,4 +1,5 @@
-//! Real nodes on an embedded chain: beacon node, validator clients, cluster.
+//! Runs a cluster of real nodes on an embedded chain, with beacon nodes and validator clients, for `phalanx devnet` and `phalanx
+//! rehearsal`.
 //!
 //! ```text
 //!                 ┌──────────── mockchain ────────────┐      a Beacon API that validates every message
@@ -6,16 +7,16 @@
 //!                 │  validation: of signatures        │
 //!                 │  server: the endpoints            │
 //!                 └──▲────────▲────────▲────────▲─────┘
-//!                    │        │        │        │            HTTP on loopback, a beacon node for each
-//!                 node 0 ── node 1 ── node 2 ── node 3       child processes: `phalanx run`, on simulated lines if asked
+//!                    │        │        │        │            HTTP on loopback, one beacon node each
+//!                 node 0 ── node 1 ── node 2 ── node 3       child processes: `phalanx run`, optionally over simulated links
 //!                    ▲        ▲        ▲        ▲            HTTP on loopback
 //!                   vc 0     vc 1     vc 2     vc 3          validator clients that hold key shares only
 //! ```
 //!
-//! **Never here:** code that a production cluster needs. The nodes run as on a real chain.
+//! **Never here:** code that a production cluster needs. The nodes run as they would on a real chain.
 //!
-//! **Words.** The *message log* is the chain's record of which duties arrived when. A *kill* (`SIGKILL`) ends a node at
-//! once, and it loses everything that it has not handed to the operating system.
+//! **Terms.** The *message log* is the chain's record of which duties arrived when. A *kill* (`SIGKILL`) stops a node immediately, so it
+//! loses anything that it has not yet passed to the operating system.
 //!
 //! **Read next:** [`run`], then [`vc`] and the crate `mockchain`; [`inclusion`] for real chains.
 
@@ -32,7 +33,7 @@ mod remote_signer;
 pub mod run;
 pub mod vc;
 
-/// The host of the builder that proposers of a run ask. Nobody connects to it.
+/// The placeholder builder host that the devnet's proposers are configured with. Nothing ever connects to it.
 pub(crate) const BUILDER: &str = "builder.example";
 
 pub use error::Error;

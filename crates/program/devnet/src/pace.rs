@@ -1,64 +1,65 @@
-//! Measures the machine, and chooses slots that a cluster on it can keep.
+//! Benchmarks the machine, and picks a slot duration that a cluster on it can keep up with.
 
 use std::fmt;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-/// How long the machine is measured. A container's processor quota shows only after several of its periods of 100 ms.
+/// How long the benchmark runs. A container's CPU quota only shows after several of its 100 ms periods.
 const PROBE_TIME: Duration = Duration::from_millis(600);
 
-/// A thread of the probe ends after so many signatures, which no machine reaches in that time. A simulated clock may stand still.
+/// A benchmark thread stops after this many signatures, in case a simulated clock is not advancing. No machine reaches this number within
+/// `PROBE_TIME`.
 const MOST_SIGNATURES: u32 = 1_000;
 
-/// A test measures the machine at most so many times.
+/// The maximum number of times that a test repeats the benchmark.
 const PROBES_BESIDE_TESTS: u32 = 8;
 
-/// Work gets at most so many times the time that it takes on the reference machine.
+/// The maximum factor by which a time limit is scaled up from the reference machine.
 const GREATEST_SLOWNESS: f64 = 6.0;
 
-/// The signatures that the reference machine, which has two idle processors, makes and verifies in a second.
+/// Signatures created and verified per second on the reference machine, which has two idle CPUs.
 const REFERENCE_RATE: f64 = 450.0;
 
-/// The probe uses at most so many threads, because a slot's work is a chain of steps that further processors do not shorten.
+/// The maximum number of benchmark threads. A slot's work is a sequence of steps that more CPUs do not shorten.
 const MOST_THREADS: usize = 4;
 
-/// The slots that four unoptimised nodes with 32 validators keep on the reference machine.
+/// The slot duration that four unoptimised nodes with 32 validators can keep up with on the reference machine.
 ///
-/// Sync contributions decide this length, since all their work falls into a slot's last third. That third is half again as long as they
-/// take, because a shared machine may be slower during the run than during the probe.
+/// Sync contributions determine it, since all their work falls in the last third of a slot. That third is 1.5 times what they need, because
+/// a shared machine may be slower during the run than during the benchmark.
 const UNOPTIMISED_SLOT_MS: f64 = 8_000.0;
 
-/// The same for optimised nodes.
+/// The slot duration that four optimised nodes with 32 validators can keep up with on the reference machine.
 const OPTIMISED_SLOT_MS: f64 = 3_000.0;
 
-/// Slots are a multiple of this, so that the probe's noise seldom changes them.
+/// Slot durations are rounded up to a multiple of this, so that benchmark noise rarely changes them.
 const STEP_MS: u64 = 500;
 
-/// No longer slots are chosen. A run would take too long to be of use.
+/// The maximum slot duration to pick. With longer slots a run would be too slow to be useful.
 const LONGEST_SLOT_MS: u64 = 24_000;
 
-/// The slots for a cluster on this machine. `Display` prints one line for the user.
+/// The slot duration chosen for a cluster on this machine. `Display` prints one line for the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
     /// The duration of a slot, in milliseconds.
     pub slot_ms: u64,
-    /// The signatures that the machine has made and verified in a second, beside its other work.
+    /// The measured rate of signatures created and verified per second, under the machine's current load.
     rate: u64,
 }
 
 impl Pace {
-    /// Measures the machine for such a cluster, which takes under a second. The slots are no shorter than `least_slot_ms`. The cluster
-    /// is taken to need `factor` times the usual time for its work.
+    /// Benchmarks the machine, which takes under a second, and picks a slot duration of at least `least_slot_ms` for a cluster of this
+    /// size. Assumes that the cluster needs `factor` times the usual time for its work.
     pub fn measure(nodes: u8, validators: u64, factor: u8, least_slot_ms: u64) -> Pace {
         let usual_ms = if cfg!(debug_assertions) { UNOPTIMISED_SLOT_MS } else { OPTIMISED_SLOT_MS };
         let work = relative_work(nodes, validators) * f64::from(factor);
         Pace::at_rate(measure_rate(), usual_ms * work, least_slot_ms)
     }
 
-    /// Measures the machine for a test's cluster, which keeps slots of `reference_ms` with one of the reference machine's two processors.
-    /// The slots are no shorter than those.
+    /// Picks a slot duration of at least `reference_ms` for a test cluster that needs `reference_ms` on one of the reference machine's two
+    /// CPUs.
     ///
-    /// Other tests make bursts of load that pass, so the best of several probes counts.
+    /// Other tests cause short bursts of load, so the best of several benchmarks is used.
     pub fn measure_beside_tests(reference_ms: u64) -> Pace {
         let probe = || Pace::at_rate(measure_rate(), reference_ms as f64 / 2.0, reference_ms);
         let mut best = probe();
@@ -71,7 +72,7 @@ impl Pace {
         best
     }
 
-    /// The pace of a cluster that needs slots of `reference_ms` on the reference machine.
+    /// Scales `reference_ms`, the slot duration needed on the reference machine, to a machine with this signature rate.
     fn at_rate(rate: f64, reference_ms: f64, least_slot_ms: u64) -> Pace {
         let needed_ms = (reference_ms * REFERENCE_RATE / rate) as u64;
         let slot_ms = needed_ms.min(LONGEST_SLOT_MS).next_multiple_of(STEP_MS).max(least_slot_ms);
@@ -89,7 +90,8 @@ impl fmt::Display for Pace {
     }
 }
 
-/// Measures the machine, and returns the time for work that takes `reference` on the reference machine. It is never less than that.
+/// Benchmarks the machine, and estimates the time for work that takes `reference` on the reference machine. Never returns less than
+/// `reference`.
 pub(crate) fn measure_time_for(reference: Duration) -> Duration {
     time_at_rate(measure_rate(), reference)
 }
@@ -98,17 +100,18 @@ fn time_at_rate(rate: f64, reference: Duration) -> Duration {
     reference.mul_f64((REFERENCE_RATE / rate).clamp(1.0, GREATEST_SLOWNESS))
 }
 
-/// An estimate of a cluster's work in a slot, where that of four nodes with 32 validators is 1.
+/// Estimates a cluster's work per slot, relative to four nodes with 32 validators.
 ///
-/// Agreement costs the same for any number of validators. The first 32 validators sit in the sync committee, and so sign in every slot.
-/// Further ones attest only once in an epoch.
+/// Consensus costs the same for any number of validators. The first 32 validators are in the sync committee, and so sign in every slot. The
+/// rest attest only once per epoch.
 fn relative_work(nodes: u8, validators: u64) -> f64 {
     let members = validators.min(32);
     let signers_in_slot = members as f64 + (validators - members) as f64 / 8.0;
     f64::from(nodes) / 4.0 * (0.5 + signers_in_slot / 64.0)
 }
 
-/// The signatures that this machine makes and verifies in a second of wall time. Other programs lower it, as they would slow the nodes.
+/// Measures how many signatures this machine creates and verifies per second of wall time. Other programs lower the result, just as they
+/// would slow the nodes.
 fn measure_rate() -> f64 {
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(MOST_THREADS);
     let began = Instant::now();
@@ -119,7 +122,7 @@ fn measure_rate() -> f64 {
     f64::from(signatures) / began.elapsed().max(PROBE_TIME).as_secs_f64()
 }
 
-/// Makes and verifies signatures until that moment, and returns their number, which is at least one.
+/// Creates and verifies signatures until `end`, and returns the count, which is at least one.
 fn sign_until(end: Instant) -> u32 {
     let secret = bls::SecretKey::from_wide_be(&[1]).expect("it is not zero");
     let public = secret.public_key();

@@ -1,4 +1,4 @@
-//! Asks the chain of a rehearsal, which runs in another process.
+//! A client for the control API of a rehearsal chain, which runs in another process.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,25 +11,25 @@ use serde_json::Value;
 
 use crate::Error;
 
-/// Longest wait for an answer: the chain verifies thousands of signatures first.
+/// The request timeout. It is long because the chain may verify thousands of signatures before it responds.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Longest answer. It may list the exits of all validators.
+/// The maximum response size. A response may list the exits of all validators.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Has the chain queue all deposits or none. Returns how many of them add to an earlier deposit.
+/// Submits deposits to the chain, which queues either all or none. Returns how many of them top up an earlier deposit.
 ///
 /// # Errors
-/// [`Error::Rehearsal`]: no such chain answers, or it refuses a deposit.
+/// [`Error::Rehearsal`]: the chain does not respond, or rejects a deposit.
 pub async fn deposit(chain: SocketAddr, deposits: &[DepositData]) -> Result<u64, Error> {
     let request = |client: Client| client.post(format!("http://{chain}/rehearsal/deposits")).json(deposits);
     let response: Value = send_request(chain, request).await?;
     Ok(response["top_ups"].as_u64().unwrap_or_default())
 }
 
-/// Has the chain carry out a transaction.
+/// Submits a transaction for the chain to execute.
 ///
 /// # Errors
-/// [`Error::Rehearsal`]: no such chain answers, or it refuses the transaction.
+/// [`Error::Rehearsal`]: the chain does not respond, or rejects the transaction.
 pub async fn send(chain: SocketAddr, transaction: &Transaction) -> Result<(), Error> {
     send_request(chain, |client| {
         client.post(format!("http://{chain}/rehearsal/transaction")).json(transaction)
@@ -37,20 +37,20 @@ pub async fn send(chain: SocketAddr, transaction: &Transaction) -> Result<(), Er
     .await
 }
 
-/// Has the chain's next block slash the validator with this index.
+/// Makes the chain slash the validator with this index in its next block.
 ///
 /// # Errors
-/// [`Error::Rehearsal`]: no such chain answers, or it has no such active validator.
+/// [`Error::Rehearsal`]: the chain does not respond, or has no such active validator.
 pub async fn slash(chain: SocketAddr, validator: u64) -> Result<(), Error> {
     let validator = eth::ValidatorIndex(validator);
     send_request(chain, |client| client.post(format!("http://{chain}/rehearsal/slashing")).json(&validator))
         .await
 }
 
-/// What the chain has seen so far.
+/// Fetches the chain's report on the rehearsal's validators and their duties so far.
 ///
 /// # Errors
-/// [`Error::Rehearsal`]: no such chain answers.
+/// [`Error::Rehearsal`]: the chain does not respond.
 pub async fn verdict(chain: SocketAddr) -> Result<Verdict, Error> {
     send_request(chain, |client| client.get(format!("http://{chain}/rehearsal/verdict"))).await
 }

@@ -1,6 +1,6 @@
-//! A remote signer with the public remote signing API, for clusters on the embedded chain.
+//! A mock remote signer that implements the standard remote signing API, for clusters on the embedded chain.
 //!
-//! It answers like Web3Signer, and is stricter: it refuses what the API's definition does not allow.
+//! It behaves like Web3Signer but is stricter: it rejects anything that the API specification does not allow.
 
 mod protection;
 mod request;
@@ -30,10 +30,10 @@ use url::Url;
 use self::protection::Protection;
 use self::request::Request;
 
-/// Longest request. Under Gloas it holds a whole payload.
+/// The maximum request size. Under Gloas, a request can contain a whole execution payload.
 const REQUEST_MAX: usize = 32 << 20;
 
-/// A running remote signer. Ends when dropped.
+/// A running mock remote signer. It stops when dropped.
 #[derive(Debug)]
 pub struct SigningServer {
     shared: Arc<Shared>,
@@ -41,25 +41,25 @@ pub struct SigningServer {
     server: JoinHandle<()>,
 }
 
-/// What a signer is to do wrong.
+/// Faults to inject into the mock remote signer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SignerFaults {
-    /// It waits so long before each signature.
+    /// A delay before each signature.
     pub delay: Duration,
-    /// It signs something else than it is asked to.
+    /// Sign a different root than the one requested.
     pub wrong_signatures: bool,
-    /// It has lost its keys, as after a restart with another configuration.
+    /// Behave as if all keys were lost, as after a restart with a different configuration.
     pub no_keys: bool,
-    /// It does not know `AGGREGATE_AND_PROOF_V2`, which the API's definition lacks.
+    /// Reject `AGGREGATE_AND_PROOF_V2`, which is not in the API specification, as an unknown type.
     pub only_older_types: bool,
 }
 
-/// What became of requests of one type.
+/// Counts of signed and rejected requests for one request type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Signatures given.
+    /// The number of requests that were signed.
     pub signed: u64,
-    /// Requests refused.
+    /// The number of requests that were rejected.
     pub refused: u64,
 }
 
@@ -77,7 +77,7 @@ struct Changing {
     tallies: BTreeMap<&'static str, Tally>,
 }
 
-/// Why a request is refused, as the signer answers it.
+/// The HTTP status and message for a rejected request.
 #[derive(Debug)]
 struct Rejection {
     status: StatusCode,
@@ -85,10 +85,10 @@ struct Rejection {
 }
 
 impl SigningServer {
-    /// Serves on a listener, with TLS if so configured, and signs with these keys on the chain of `spec`.
+    /// Starts serving on `listener`, with TLS if configured. The signer signs with `keys` for the chain described by `spec`.
     ///
     /// # Errors
-    /// The listener has no address.
+    /// The listener's local address cannot be read.
     pub fn start(
         listener: TcpListener,
         tls: Option<rustls::ServerConfig>,
@@ -113,17 +113,17 @@ impl SigningServer {
         Ok(SigningServer { shared, url, server })
     }
 
-    /// Where it is.
+    /// Returns the signer's base URL.
     pub fn url(&self) -> Url {
         self.url.clone()
     }
 
-    /// From now on it does this wrong, and nothing else.
+    /// Replaces the set of injected faults.
     pub fn set_faults(&self, faults: SignerFaults) {
         self.shared.state().faults = faults;
     }
 
-    /// What became of the requests so far, by type as the API names it. Requests that cannot be read count as `UNKNOWN`.
+    /// Returns the request counts so far, keyed by the API's type name. Requests that cannot be parsed are counted under `UNKNOWN`.
     pub fn tallies(&self) -> BTreeMap<&'static str, Tally> {
         self.shared.state().tallies.clone()
     }
@@ -140,7 +140,7 @@ impl Shared {
         self.state.lock()
     }
 
-    /// In the order of Web3Signer: the request is read, then the key looked up, then the slashing protection asked.
+    /// Signs a parsed request. Like Web3Signer, it looks up the key first and checks slashing protection second.
     fn sign(&self, identifier: &str, request: &Request) -> Result<SignatureBytes, Rejection> {
         let faults = self.state().faults;
         if faults.only_older_types && request.kind == "AGGREGATE_AND_PROOF_V2" {
@@ -214,7 +214,7 @@ async fn sign(
         signed
     });
     let signature = signed.await.expect("signing does not panic")?;
-    // Whoever does not ask for JSON gets text.
+    // Clients that do not accept JSON get plain text.
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let is_json = accepted.contains("application/json") || accepted.contains("*/*");
     Ok(if is_json {

@@ -1,4 +1,5 @@
-//! Runs a whole cluster: files, chain, nodes as child processes, validator clients, kills, report.
+//! Runs a complete devnet: creates the cluster's files, starts the chain, the node processes and the validator clients, kills and restarts
+//! nodes on schedule, and produces a report.
 //!
 //! ```text
 //!   options ─► files ─► chain (embedded, or a real one behind a beacon node)
@@ -74,15 +75,15 @@ use self::timing::Timing;
 use crate::Error;
 use crate::vc::UnsignedDataLog;
 
-/// Stalls kept for the report.
+/// The maximum number of stalls (late wake-ups of the devnet itself) listed in the report.
 const STALLS_KEPT: usize = 16;
 
-/// Runs a cluster for some slots and returns a report. After `shutdown` is cancelled, the report covers the completed
-/// slots. The nodes are always killed and reaped. Files are removed unless the options name a directory.
+/// Runs a cluster for the configured number of slots and returns a report. If `shutdown` is cancelled, the report covers the completed
+/// slots. The nodes are always killed and reaped. Files are removed unless the options specify a directory.
 ///
 /// # Errors
-/// The options are invalid, the machine lacks something (a port, a file, the program), or the nodes do not get ready. A
-/// missed duty is no error: it is in the report.
+/// The options are invalid, a resource is unavailable (a port, a file, the executable), or the nodes do not become ready. A missed duty is
+/// not an error: it appears in the report.
 pub async fn run(
     options: Options,
     shutdown: CancellationToken,
@@ -109,9 +110,9 @@ struct Run {
     nodes: Nodes,
     access: Access,
     timing: Timing,
-    /// The running nodes, in the slots that do not count yet.
+    /// The nodes that were running in each slot that has not been tallied yet.
     running: BTreeMap<Slot, Vec<usize>>,
-    /// An address that a program has connected to around the lines.
+    /// An address that a program connected to directly, bypassing the simulated network links.
     bypassed: Option<SocketAddr>,
     signing: Signing,
     unsigned_data: Arc<UnsignedDataLog>,
@@ -121,9 +122,9 @@ struct Run {
     delays: BTreeMap<Slot, Delay>,
     replacement: Option<Replacement>,
     _relay: Option<Relay>,
-    /// Last, so that it is removed after the nodes have stopped.
+    /// The cluster's files. Declared after `nodes`, so that they are removed only after the nodes have stopped.
     files: Files,
-    /// Files of replaced clusters. The first directory contains those of later clusters.
+    /// The files of clusters that have been replaced. They are kept because the first one's directory contains those of later clusters.
     previous: Vec<Files>,
 }
 
@@ -255,7 +256,7 @@ impl Run {
         Ok(report)
     }
 
-    /// Runs all slots, and then waits for some more: only later blocks show which duties of a slot were included.
+    /// Runs all slots, then waits a few more, because only later blocks show which of a slot's duties were included.
     async fn slots(
         &mut self,
         options: &Options,
@@ -310,13 +311,13 @@ impl Run {
         Ok(())
     }
 
-    /// The bytes that each node has sent on its lines.
+    /// Returns the bytes that each node has sent over the simulated network links.
     fn sent(&self) -> Vec<u64> {
         self.access.lines.as_ref().map(Lines::sent).unwrap_or_default()
     }
 
-    /// Measures how much the machine delayed a slot. If the devnet itself wakes up late, the whole machine is slow. If it has
-    /// not slept at all, a slow beacon node may have held it up.
+    /// Measures how much the machine delayed a slot. If the devnet itself wakes up late, the whole machine is slow. If it never slept, a
+    /// slow beacon node may have held it up instead.
     fn measure_delay(
         &mut self,
         slot: Slot,
@@ -362,7 +363,7 @@ impl Run {
         Ok(())
     }
 
-    /// Replaces the last operator, step by step.
+    /// Advances the replacement of the last operator. Called once per slot.
     async fn replace(
         &mut self,
         options: &Options,
@@ -395,7 +396,7 @@ impl Run {
         Ok(())
     }
 
-    /// Submits the exits of validators through all running nodes.
+    /// Submits the validator exits scheduled for this slot through all running nodes.
     async fn exit(&mut self, options: &Options, number: Slot, progress: &mut impl FnMut(Progress)) {
         let slot = Slot(self.first.0 + number.0 - 1);
         let epoch = self.spec.epoch_of(slot);

@@ -1,4 +1,4 @@
-//! A validator client that asks its node over HTTP, as other clients do.
+//! The devnet's validator client. It talks to its node over HTTP, like an external client.
 //!
 //! ```text
 //!   start ── genesis, spec, validators
@@ -14,8 +14,8 @@
 //!     1/2    payload_attestation_data ─► sign ─► pool/payload_attestations
 //! ```
 //!
-//! It sends the requests of a recorded Lodestar client in distributed mode, in the same encodings. The duties are done by
-//! [`validator_client::Client`]; here are its node and its signer.
+//! Its requests and their encodings match a recording of Lodestar in distributed mode. [`validator_client::Client`] performs the duties,
+//! and this module supplies its HTTP backend and its signer.
 
 mod api;
 mod duties;
@@ -45,32 +45,32 @@ use mockchain::Clock;
 
 use self::node::HttpNode;
 
-/// The pause between two attempts at the start.
+/// The delay before retrying a startup request or reopening the event stream.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The configuration of a validator client.
 #[derive(Debug)]
 pub struct ValidatorClientConfig {
-    /// Its node's validator API.
+    /// The URL of the node's validator API.
     pub node: Url,
-    /// Its key share of each validator, or the whole keys.
+    /// The signing keys: one key share per validator, or the validators' full secret keys.
     pub shares: Vec<SecretKey>,
-    /// Whether the keys are shares. Then the node combines the selection proofs. With whole keys the client may use a
-    /// plain beacon node.
+    /// True if the keys are shares, in which case the node combines the selection proofs. With full keys, the client can use a plain beacon
+    /// node.
     pub distributed: bool,
-    /// Whether it uses builders.
+    /// Whether the client uses builders.
     pub builder: bool,
-    /// The fee recipient that it sends to the node.
+    /// The fee recipient that the client sends to the node.
     pub fee_recipient: Address,
-    /// Records the data that the client was asked to sign.
+    /// The shared log of the data that the client was given to sign.
     pub unsigned_data: Arc<UnsignedDataLog>,
-    /// Its clock; by default that of the machine.
+    /// The clock to use. Defaults to the system clock.
     pub clock: Option<Clock>,
-    /// Whether it signs only exits.
+    /// If true, the client performs no duties and only signs exits.
     pub only_exits: bool,
 }
 
-/// A running validator client. Ends when dropped.
+/// A handle to a running devnet validator client. The client stops when this is dropped.
 #[derive(Debug)]
 pub struct ValidatorClient {
     session: Arc<OnceLock<Arc<Session>>>,
@@ -78,7 +78,7 @@ pub struct ValidatorClient {
     task: JoinHandle<()>,
 }
 
-/// A client that has the chain's configuration.
+/// The state shared by a validator client's tasks, created once the chain's configuration has been loaded.
 #[derive(Debug)]
 struct Session {
     node: HttpNode,
@@ -97,21 +97,21 @@ impl ValidatorClient {
         ValidatorClient { session, ended, task: tokio::spawn(run) }
     }
 
-    /// Whether it has its validators and their first duties.
+    /// Returns true once the client has loaded its validators and their first duties.
     pub fn is_ready(&self) -> bool {
         self.session.get().is_some()
     }
 
-    /// Signs a validator's exit and submits it to the node. All clients of a cluster must name the same epoch.
+    /// Signs a validator's exit and submits it to the node. All clients of a cluster must use the same epoch.
     ///
     /// # Errors
-    /// The client is not ready or has no key of the validator, or the node refuses the exit.
+    /// The client is not ready or has no key for the validator, or the node rejects the exit.
     pub async fn exit(&self, validator: ValidatorIndex, epoch: Epoch) -> Result<(), Failure> {
         let session = self.session.get().ok_or_else(|| Failure::Own("it is not ready".to_owned()))?;
         exiting::exit(session, VoluntaryExit { epoch, validator_index: validator }).await
     }
 
-    /// Ends the client.
+    /// Stops the client and waits for its task to finish.
     pub async fn stop(mut self) {
         self.ended.cancel();
         // After a panic the client has ended.
@@ -156,7 +156,7 @@ impl Session {
         self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now_ns()))
     }
 
-    /// The first slot that has not begun.
+    /// Returns the first slot that has not started yet.
     fn next_slot(&self) -> Slot {
         let now_ns = self.clock.now_ns();
         if now_ns < 0 { Slot(0) } else { Slot(self.spec.slot_at_ns(now_ns).0 + 1) }

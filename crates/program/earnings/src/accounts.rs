@@ -1,4 +1,5 @@
-//! Joins what the chain has paid in an epoch with what this node has seen: the sums of each validator, and each loss with its reason.
+//! Combines the rewards that the chain paid in an epoch with this node's own observations, to produce per-validator totals and a reason for
+//! each loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,61 +18,61 @@ use super::figures::{PaidDuty, Proposal, Totals};
 use super::journal::{Seen, SeenDuty, ShortKey};
 use super::shared_losses::{SOURCE_SLOTS, own_loss};
 
-/// How many different losses of each kind an epoch keeps. They bound the size of the history in a bad year.
+/// The maximum number of distinct losses kept per epoch, for each kind of duty. This bounds the size of the history in a bad year.
 const KEPT_LOSSES: [(PaidDuty, usize); 2] = [(PaidDuty::Attestation, 5), (PaidDuty::SyncMessage, 2)];
 
-/// The most that a payload is believed to pay, in Gwei: 100,000 ETH.
+/// The largest plausible payload value in Gwei (100,000 ETH). Larger reported values are ignored.
 const LARGEST_PAYLOAD: u64 = 100_000_000_000_000;
 
-/// What the chain has paid in one epoch, as far as beacon nodes have told it. That is the change of the balances during the epoch: its
-/// blocks pay their proposers and the sync committee, and its end pays the attestations of the epoch before.
+/// The rewards that the chain paid in one epoch, as far as beacon nodes have reported them. They match the balance changes during the
+/// epoch: its blocks pay their proposers and the sync committee, and the transition at its end pays for the previous epoch's attestations.
 #[derive(Clone, Debug, Default)]
 pub struct Payments {
-    /// The epoch.
+    /// The epoch in which the rewards were paid.
     pub epoch: Epoch,
-    /// The root of the last block up to its end. All else follows from it, so it changes if a reorganisation changes anything.
+    /// The root of the last block up to the end of the epoch. It determines all other fields, so it changes whenever a reorg affects them.
     pub anchor: Root,
-    /// Its blocks, by slot.
+    /// The epoch's blocks, by slot.
     pub blocks: BTreeMap<Slot, PaidBlock>,
-    /// Who had to propose in its slots. It may lack other proposers than the cluster's.
+    /// The proposer of each slot in the epoch, if known. Proposers outside the cluster may be missing.
     pub proposers: Option<BTreeMap<Slot, ValidatorIndex>>,
-    /// The cluster's members of its sync committee.
+    /// The cluster's validators in the epoch's sync committee, if known.
     pub sync_members: Option<Vec<ValidatorIndex>>,
-    /// The rewards for the attestations of the epoch before.
+    /// The rewards for the previous epoch's attestations, if known.
     pub attestations: Option<AttestationRewards>,
 }
 
-/// A block of the chain.
+/// A canonical block and the consensus rewards that it pays.
 #[derive(Clone, Debug, Default)]
 pub struct PaidBlock {
-    /// Its root.
+    /// The block root.
     pub root: Root,
-    /// Its proposer.
+    /// The block's proposer.
     pub proposer: ValidatorIndex,
-    /// What it pays its proposer, in Gwei.
+    /// The proposer's reward in Gwei, if known.
     pub reward: Option<i64>,
-    /// What it pays the cluster's members of the sync committee.
+    /// The block's rewards for the cluster's sync committee members, if known.
     pub sync_rewards: Option<BTreeMap<ValidatorIndex, i64>>,
 }
 
 impl Payments {
-    /// Whether a slot has no block, and nobody has told whose it was.
+    /// Returns true if the epoch has an empty slot and its proposers are unknown, so the cluster may have missed a block.
     pub fn lacks_proposers(&self, spec: &Spec) -> bool {
         self.proposers.is_none() && (self.blocks.len() as u64) < spec.slots_per_epoch
     }
 
-    /// Its slots that have no block.
+    /// Returns the epoch's slots that have no block.
     pub fn empty_slots(&self, spec: &Spec) -> impl Iterator<Item = Slot> {
         let first = spec.first_slot(self.epoch).0;
         (first..first + spec.slots_per_epoch).map(Slot).filter(|slot| !self.blocks.contains_key(slot))
     }
 
-    /// Whether the slot is of this epoch, and has no block.
+    /// Returns true if the slot is in this epoch and has no block.
     fn is_empty(&self, slot: Slot, spec: &Spec) -> bool {
         spec.epoch_of(slot) == self.epoch && !self.blocks.contains_key(&slot)
     }
 
-    /// The slots in which one of these validators had to propose, and that have no block.
+    /// Returns the empty slots in which one of these validators was the proposer.
     pub fn missed_blocks(&self, ours: &Validators) -> Vec<(Slot, ValidatorIndex)> {
         let due = self.proposers.iter().flatten().map(|(slot, index)| (*slot, *index));
         // The chain begins with a block that nobody proposes.
@@ -79,7 +80,7 @@ impl Payments {
             .collect()
     }
 
-    /// The slot of the block whose reward stands for that of a missed one: the last before it, or else the first.
+    /// Returns the slot of the block used to estimate a missed block's reward: the last block before it, or else the epoch's first.
     pub fn block_like(&self, missed: Slot) -> Option<Slot> {
         self.blocks.range(..missed).next_back().or(self.blocks.first_key_value()).map(|(slot, _)| *slot)
     }
@@ -88,7 +89,7 @@ impl Payments {
 /// The cluster's validators on the chain.
 pub type Validators = BTreeMap<ValidatorIndex, Validator>;
 
-/// The validators whose attestations of the epoch before this one are rewarded or penalised.
+/// Returns the validators that are rewarded or penalised in `paid_in` for the previous epoch's attestations.
 pub fn attesters(validators: &Validators, paid_in: Epoch) -> Vec<ValidatorIndex> {
     let Some(epoch) = paid_in.0.checked_sub(1).map(Epoch) else { return Vec::new() };
     let is_due = |validator: &&Validator| {
@@ -100,7 +101,7 @@ pub fn attesters(validators: &Validators, paid_in: Epoch) -> Vec<ValidatorIndex>
     validators.values().filter(is_due).map(|validator| validator.index).collect()
 }
 
-/// One epoch, as the history stores it.
+/// The cluster's earnings, proposals and losses for one epoch, in the form that the history stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Accounts {
     pub(super) epoch: Epoch,
@@ -114,7 +115,7 @@ pub struct Accounts {
     pub(super) late: i64,
 }
 
-/// A [`Loss`](super::Loss) with operators by their positions in the current lock.
+/// The internal form of a [`Loss`](super::Loss), which identifies operators by their positions in the current lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Lost {
     pub(super) duty: PaidDuty,
@@ -141,7 +142,8 @@ impl Lost {
 }
 
 impl Accounts {
-    /// The accounts of a cluster with these validators and this many operators, of which `threshold` make a signature.
+    /// Computes an epoch's accounts from the chain's `payments` and this node's observations (`seen`). `operators` is the cluster's size,
+    /// and `threshold` its signing threshold.
     pub fn of(
         payments: &Payments,
         seen: &Seen,
@@ -166,17 +168,17 @@ impl Accounts {
         clerk.accounts
     }
 
-    /// Whether all that the cluster was paid, and each block that it missed, is known.
+    /// Returns true if all of the cluster's rewards and missed blocks in the epoch are known.
     pub fn is_complete(&self) -> bool {
         self.is_complete
     }
 
-    /// What the attestations have earned, as the diagnosis judges it.
+    /// Returns the epoch's attestation rewards in the form that `diagnosis` assesses.
     pub fn rewards(&self) -> EpochRewards {
         EpochRewards { epoch: self.epoch, ..self.rewards }
     }
 
-    /// Keeps the largest losses of this kind, and joins the others into the last one.
+    /// Keeps the `kept` largest losses for this kind of duty, and merges the rest into the last one kept.
     fn fold_losses(&mut self, duty: PaidDuty, kept: usize) {
         let mut losses: Vec<Lost> = self.losses.extract_if(.., |loss| loss.duty == duty).collect();
         losses.sort_by_key(|loss| std::cmp::Reverse(loss.gwei));
@@ -196,13 +198,13 @@ struct Clerk<'a> {
     threshold: usize,
 }
 
-/// One duty of one validator.
+/// The result of one validator's duty, ready to be added to the accounts.
 struct Entry<'a> {
     duty: PaidDuty,
     validator: &'a Validator,
     slot: Slot,
     seen: Option<&'a SeenDuty>,
-    /// What the chain shows of a loss.
+    /// The reason code to use for a loss if the chain is the only evidence.
     symptom: &'static str,
     totals: Totals,
 }
@@ -378,9 +380,11 @@ impl Clerk<'_> {
     }
 }
 
-/// What a block's payload pays, and whether that is an estimate. Only the node that has built a block is told its value.
+/// Returns a block's execution reward in Gwei, and whether it is an estimate. Only the node that fetched a block from its beacon node
+/// learns the value.
 ///
-/// A builder's promise is no income before its payment is seen. Until then, only the part of the bid counts that the chain enforces.
+/// A builder's promised payment is not income until it is seen on chain. Until then, only the part of the bid that the chain enforces is
+/// counted.
 fn execution_reward(seen: &SeenDuty) -> Option<(i64, bool)> {
     let mut offers = seen.offers.clone();
     offers.extend(seen.promises.iter().map(|(hash, bid)| (*hash, bid.value_gwei)));
@@ -395,10 +399,11 @@ fn balance(validator: &Validator) -> u64 {
     validator.details.effective_balance.unwrap_or(32_000_000_000)
 }
 
-/// What perfect attestations are paid in an epoch.
+/// The rewards for a perfect attestation in an epoch, by effective balance.
 struct Rates<'a> {
     listed: &'a BTreeMap<u64, AttestationReward>,
-    /// A balance with its reward, for those that are not listed: rewards are proportional to the effective balance.
+    /// One effective balance and its ideal reward. Rewards are proportional to the effective balance, so this is scaled for balances that
+    /// are not in `listed`.
     sample: Option<(u64, AttestationReward)>,
 }
 
@@ -415,7 +420,8 @@ impl Rates<'_> {
         }
     }
 
-    /// What the validator could have earned. A part that it has earned is worth just that, even if its balance has changed since.
+    /// Returns the reward that the validator could have earned. A component that it did earn keeps its paid amount, even if the balance has
+    /// changed since.
     fn ideal(&self, paid: &AttestationReward, balance: u64) -> AttestationReward {
         let part = |of: fn(&AttestationReward) -> i64, penalty: i64| match (
             self.listed.get(&balance),

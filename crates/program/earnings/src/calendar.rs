@@ -1,4 +1,4 @@
-//! Days of UTC, and the epochs that begin in them.
+//! UTC dates, and conversions between dates and epochs.
 
 use std::fmt;
 use std::ops::Range;
@@ -9,20 +9,20 @@ use time::format_description::well_known::Iso8601;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The last day that can be named: 9999-12-31.
+/// The last representable date, 9999-12-31, in days since 1970-01-01.
 const LAST_DAY: u32 = 2_932_896;
 
-/// A day of UTC, counted from 1970-01-01. It is written as `2026-11-21`.
+/// A UTC date, stored as days since 1970-01-01 and displayed as `2026-11-21`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Date(pub(super) u32);
 
 impl Date {
-    /// The day of this time, in Unix seconds.
+    /// Returns the date of a Unix timestamp in seconds.
     pub fn at(time: u64) -> Date {
         Date(u32::try_from(time / 86_400).unwrap_or(LAST_DAY).min(LAST_DAY))
     }
 
-    /// The day so many days before.
+    /// Returns the date `days` days earlier.
     #[must_use]
     pub fn back(self, days: u32) -> Date {
         Date(self.0.saturating_sub(days))
@@ -52,7 +52,7 @@ impl FromStr for Date {
     }
 }
 
-/// When a chain's slots begin. An epoch belongs to the day in which it begins.
+/// Converts a chain's slots and epochs to times and dates. An epoch belongs to the day on which it starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Calendar {
     pub(super) genesis_time: u64,
@@ -85,7 +85,7 @@ impl Calendar {
         time.saturating_sub(self.genesis_time).saturating_mul(1_000) / self.epoch_ms()
     }
 
-    /// The epochs that begin from the first to the last of these days.
+    /// Returns the epochs that start between the dates `first` and `last`, inclusive.
     pub(super) fn epochs_of(self, first: Date, last: Date) -> Range<u64> {
         let from = |day: u64| {
             (day * DAY_MS).saturating_sub(self.genesis_time.saturating_mul(1_000)).div_ceil(self.epoch_ms())

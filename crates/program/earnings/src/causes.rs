@@ -1,4 +1,4 @@
-//! The reasons of losses. A duty that the cluster missed has the engine's reason; these are for all others.
+//! Reason codes for losses. A duty that the cluster missed uses the engine's reason code, and these cover all other losses.
 
 use duty::Reason;
 
@@ -13,7 +13,7 @@ pub(super) const FEES_DIVERTED: &str = "fees_diverted";
 pub(super) const FEES_MISSING: &str = "fees_missing";
 pub(super) const SEVERAL: &str = "several";
 
-/// What the code of a loss's reason means.
+/// Returns the operator-facing explanation of a loss's reason code.
 pub fn reason_text(code: &str) -> &'static str {
     match code {
         NOT_INCLUDED => "published by the cluster, but not included in any block",

@@ -1,4 +1,4 @@
-//! The check of a block's fees in sentences, for the report, the log and alerts.
+//! Describes the result of a block's fee check in sentences, for the report, the log and alerts.
 
 use cluster::words::{eth, eth_cut};
 
@@ -6,7 +6,7 @@ use crate::fees::{Fee, FeeOutcome};
 use crate::received::{FeeEvidence, UnknownReason};
 
 impl UnknownReason {
-    /// What the node lacks, and what the operator can do about it.
+    /// Explains why the fees could not be checked, and what the operator can do about it.
     pub fn text(self) -> &'static str {
         match self {
             UnknownReason::BlockNotShown => {
@@ -41,7 +41,7 @@ impl UnknownReason {
 }
 
 impl Fee {
-    /// What the chain shows and who has led the block, in sentences.
+    /// Describes what the block paid and which operator chose it.
     pub fn text(&self) -> String {
         if self.outcome == FeeOutcome::Unknown {
             return self
@@ -64,7 +64,7 @@ impl Fee {
         sentences.join(" ")
     }
 
-    /// What the operators can do about a fault.
+    /// Returns advice for the operators when the fee check found a fault.
     pub fn advice(&self) -> &'static str {
         if !self.is_promise_broken() {
             return "Compare with the other operators' `phalanx report`, and ask where the block came from.";
@@ -101,7 +101,7 @@ impl Fee {
         }
     }
 
-    /// The amounts have all their digits, because a promise can be broken by one Gwei.
+    /// Describes a builder's broken payment promise. Amounts are not rounded, because the shortfall may be a single Gwei.
     fn broken_promise(&self) -> String {
         let builder = self.builder.as_deref().unwrap_or_default();
         let promised = eth(self.promised_gwei.unwrap_or(0));

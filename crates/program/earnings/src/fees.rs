@@ -1,7 +1,7 @@
-//! Whom a block of the cluster has paid, by what the chain shows.
+//! Checks on chain whether the cluster's blocks paid their fees to the fee recipient.
 //!
-//! Before Gloas the nodes sign a builder's block without seeing whom it pays. From Gloas on they sign a bid, which may only promise its
-//! payment. So only this check finds a leader or a builder that keeps the fees.
+//! Before Gloas, the nodes sign a builder's block without seeing whom it pays. From Gloas on they sign a bid, which may only promise its
+//! payment. So only this check can detect a leader or a builder that keeps the fees.
 
 use beacon::api::payment::{Bid, Payload};
 use cluster::builders::Builder;
@@ -14,73 +14,74 @@ use crate::received::{Bound, Execution, FeeEvidence, Received, UnknownReason};
 #[cfg(test)]
 mod tests;
 
-/// An own block that pays less than this, 0.01 ETH, is no evidence that another one pays too little.
+/// The minimum value (0.01 ETH) of this node's own candidate block for it to count as evidence that the chosen block paid too little.
 const NOTABLE_GWEI: u64 = 10_000_000;
 
-/// What became of a block's fees.
+/// The result of checking whether a block's fees reached the fee recipient.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeOutcome {
-    /// The fee recipient gets them.
+    /// The fee recipient received the fees.
     Paid,
-    /// It gets less than the builder has promised, or less than half of what this node's own block for the slot would have paid.
+    /// The fee recipient received less than the builder promised, or less than half of what this node's own block for the slot would have
+    /// paid.
     Underpaid,
-    /// They go to another address, and the chain shows that the fee recipient gets nothing.
+    /// The fees went to another address, and the chain shows that the fee recipient received nothing.
     Diverted,
     /// The block has no payload on the chain, or an empty one although there were fees to earn.
     Missing,
-    /// The chain does not show it, or no beacon node has told.
+    /// The outcome cannot be determined from the chain, or no beacon node returned the data.
     #[default]
     #[serde(other)]
     Unknown,
 }
 
-/// The check of one block.
+/// The fee check for one of the cluster's blocks: what the fee recipient was owed, what it received, and the evidence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fee {
     /// The block's slot.
     pub slot: u64,
-    /// When that began.
+    /// The slot's start time, in Unix seconds.
     pub time: u64,
-    /// What became of the fees.
+    /// Whether the fees reached the fee recipient.
     pub outcome: FeeOutcome,
-    /// The address that the block itself names for its fees. In a builder's block that is usually the builder's.
+    /// The fee recipient address in the block itself. In a builder's block this is usually the builder's address.
     pub named_address: Option<Address>,
-    /// What the fee recipient gets, if the chain shows an amount. For a fault, this is the most that can have arrived.
+    /// The amount that the fee recipient received, if the chain shows one. If the outcome is a fault, this is an upper bound.
     pub paid_gwei: Option<u64>,
-    /// How that is known.
+    /// The evidence for `paid_gwei`.
     pub evidence: FeeEvidence,
     /// What this node's own block for the slot would have paid, if it had one.
     pub own_block_gwei: Option<u64>,
-    /// The operator whose node has chosen the block, if this node has seen that. An unknown outcome names nobody.
+    /// The operator whose node chose the block, if this node saw that. Always `None` if the outcome is unknown.
     pub leader: Option<String>,
     /// Why the outcome is unknown.
     pub reason: Option<UnknownReason>,
-    /// The builder whose bid the block has: its name in the cluster's list, or else its index on the chain (Gloas).
+    /// The builder whose bid is in the block (Gloas): its name in the cluster's builder list, or else its on-chain index.
     pub builder: Option<String>,
-    /// What that bid pays from the builder's stake.
+    /// The amount that the bid pays from the builder's stake.
     pub bid_gwei: Option<u64>,
-    /// What the builder has promised to pay inside the payload, on top of that.
+    /// The amount that the builder promised to pay inside the payload, in addition to `bid_gwei`.
     pub promised_gwei: Option<u64>,
-    /// How much of the promise the cluster trusted at the time of the check.
+    /// The part of `promised_gwei` that the cluster trusted at the time of the check.
     pub trusted_gwei: Option<u64>,
-    /// What the payload has paid towards the promise, if that is known.
+    /// The amount that the payload paid towards `promised_gwei`, if known.
     pub promise_paid_gwei: Option<u64>,
 }
 
-/// What became of the payload of a bid.
+/// Whether the chain adopted the payload that a Gloas bid committed to, and what the node knows about it.
 #[derive(Clone, Copy, Debug)]
 pub enum BidPayload<'a> {
     /// The next block does not build on the payload.
     Dropped,
-    /// The next block builds on the payload, whose content the node has not seen.
+    /// The next block builds on the payload, but the node has not seen its contents.
     Adopted,
-    /// The next block builds on this payload. The execution node, if there is one, has shown that of it.
+    /// The next block builds on this payload. Includes the execution client's data about it, if a client is configured.
     Shown(&'a Payload, Option<&'a Execution>),
 }
 
 impl FeeOutcome {
-    /// The name in text, JSON and metrics.
+    /// Returns the outcome's name as used in text, JSON and metrics.
     pub fn name(self) -> &'static str {
         match self {
             FeeOutcome::Paid => "paid",
@@ -91,14 +92,15 @@ impl FeeOutcome {
         }
     }
 
-    /// Whether the operators have to look into it.
+    /// Returns true if the operators need to investigate this outcome.
     pub fn is_fault(self) -> bool {
         !matches!(self, FeeOutcome::Paid | FeeOutcome::Unknown)
     }
 }
 
 impl Fee {
-    /// Judges a block with its payload. `recipients` may be paid in its epoch. `execution` is `None` without an execution node.
+    /// Checks the fees of a block that contains its payload. `recipients` are the valid fee recipients for the block's epoch. `execution`
+    /// is `None` if no execution client is configured.
     #[must_use]
     pub fn of_payload(self, payload: &Payload, recipients: &[Address], execution: Option<&Execution>) -> Fee {
         let fee = Fee { named_address: Some(payload.fee_recipient), ..self };
@@ -130,9 +132,10 @@ impl Fee {
         }
     }
 
-    /// Judges a block of Gloas. `signer` is the listed builder whose key has signed the bid.
+    /// Checks the fees of a Gloas block. `signer` is the builder on the cluster's list whose key signed the bid.
     ///
-    /// A builder owes its whole promise, also beyond the cluster's trust. The trust only limits what a promise counts for in a choice.
+    /// A builder owes the full amount that it promised, even beyond what the cluster trusts. The trust limit only caps a promise's value
+    /// when bids are compared.
     #[must_use]
     pub fn of_bid(
         self,
@@ -204,12 +207,12 @@ impl Fee {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.promised_gwei)
     }
 
-    /// Whether the builder has not even paid that part of its promise on which the cluster has relied.
+    /// Returns true if the builder paid less than even the part of its promise that the cluster trusted.
     pub fn is_trust_broken(&self) -> bool {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.trusted_gwei)
     }
 
-    /// The same block with an unknown outcome.
+    /// Marks the outcome as unknown for this reason, and clears `leader`.
     #[must_use]
     pub fn unknown(self, reason: UnknownReason) -> Fee {
         Fee { outcome: FeeOutcome::Unknown, reason: Some(reason), leader: None, ..self }
@@ -223,7 +226,8 @@ impl Fee {
         Fee { outcome, paid_gwei: Some(paid_gwei), evidence, ..self }
     }
 
-    /// Leaves out what nothing shows: a leader of an unknown outcome, and the `diverted` that release 0.3.0 has stored without evidence.
+    /// Removes unsupported claims from a stored check: the leader of an unknown outcome, and any `diverted` outcome that release 0.3.0
+    /// stored without evidence.
     #[must_use]
     pub fn without_guesses(self) -> Fee {
         match (self.outcome, self.evidence) {

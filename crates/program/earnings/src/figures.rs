@@ -1,133 +1,134 @@
-//! The figures of the history, as the dashboard, the alerts and reports get them. Amounts are in Gwei, times in Unix seconds, and days
-//! are those of UTC.
+//! The earnings figures that the dashboard, alerts and reports read from the history. Amounts are in Gwei, times are in Unix seconds, and
+//! days are UTC.
 
 use cluster::GroupKey;
 use diagnosis::BlockSteps;
 use diagnosis::rewards::Earning;
 use serde::Serialize;
 
-/// What a running node shows of its history. It is made anew once an epoch.
+/// The summary of the earnings history that a running node shows. It is rebuilt once per epoch.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
-    /// When the first epoch with known earnings began. `None` while there is none.
+    /// The start time of the first epoch with known earnings, or `None` if there is none yet.
     pub since: Option<u64>,
-    /// When the last epoch with known earnings ended.
+    /// The end time of the last epoch with known earnings.
     pub until: Option<u64>,
-    /// Why nothing is known yet, or why earnings are not collected now, as a sentence for the operator.
+    /// A sentence for the operator that explains why there is no data yet, or why collection has stopped.
     pub note: Option<String>,
-    /// The current day.
+    /// The totals for today.
     pub today: Period,
-    /// The current day and the 6 before.
+    /// The totals for the last 7 days, including today.
     pub week: Period,
-    /// The current day and the 29 before.
+    /// The totals for the last 30 days, including today.
     pub month: Period,
-    /// All that is kept.
+    /// The totals for the entire retained history.
     pub all: Period,
-    /// Each day since the history began, the oldest first.
+    /// One entry per day since the history began, oldest first.
     pub days: Vec<Day>,
     /// The last 64 epochs, the oldest first.
     pub epochs: Vec<EpochEarnings>,
     /// The attestations of the last 24 hours.
     pub last_day: LastDay,
-    /// Whether the latest attestations earn enough.
+    /// Whether recent attestations are earning enough of their possible rewards.
     #[serde(skip)]
     pub earning: Earning,
-    /// Each validator over the days of `month`, by index.
+    /// Each validator's totals for the last 30 days, sorted by index.
     pub validators: Vec<ValidatorEarnings>,
-    /// The last 50 proposals, also missed ones, the newest first.
+    /// The last 50 proposals, including missed ones, newest first.
     pub proposals: Vec<Proposal>,
     /// The last 50 losses, the newest first.
     pub losses: Vec<Loss>,
-    /// Each operator over the days of `month`: the current ones by position, then former ones.
+    /// Each operator's participation over the last 30 days: current operators by position, then departed ones.
     pub operators: Vec<Participation>,
 }
 
-/// The last 24 hours, as far as the chain has paid for them. It lags about two epochs behind the clock.
+/// Attestation results and earnings for the latest 24 hours that the chain has paid for. This lags about two epochs behind the current
+/// time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[serde(default)]
 pub struct LastDay {
     /// The epoch of the first entry of `attestations`.
     pub first_epoch: u64,
-    /// For each epoch: how many attestations were due, how many were included, and how many of those were late or had a wrong vote.
-    /// `None` if this node does not know.
+    /// For each epoch: the number of attestations due, the number included, and how many of those were late or incorrect. `None` if this
+    /// node has no data for the epoch.
     pub attestations: Vec<Option<[i64; 3]>>,
-    /// What all duties have earned.
+    /// The total earned from all duties.
     pub earned_gwei: i64,
-    /// What they would have earned without any loss.
+    /// The total that all duties would have earned with no losses.
     pub possible_gwei: i64,
 }
 
-/// What the history has of some days.
+/// The earnings history for a range of days, as shown by `phalanx report`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Report {
-    /// When the history begins, in Unix seconds, if it lacks the first of their epochs.
+    /// The start of the history in Unix seconds, if it starts after the beginning of the requested range.
     pub history_begins: Option<u64>,
-    /// The latest of their epochs of which anything is known.
+    /// The latest epoch in the range that has any data.
     pub last_epoch: Option<u64>,
-    /// The sums over all of them.
+    /// The totals for the whole range.
     pub total: Period,
-    /// Each of them, from the day on which the history began, the oldest first.
+    /// One entry per day in the range, oldest first. Days before the history began are omitted.
     pub days: Vec<Day>,
-    /// Each validator, by index.
+    /// Each validator's totals, sorted by index.
     pub validators: Vec<ValidatorEarnings>,
     /// The proposals, the newest first.
     pub proposals: Vec<Proposal>,
-    /// Whom the blocks have paid, the latest first. A block that this node has not checked is left out.
+    /// The fee checks of the cluster's blocks, newest first. Blocks that this node has not checked are omitted.
     pub fees: Vec<crate::fees::Fee>,
     /// The losses, the newest first.
     pub losses: Vec<Loss>,
-    /// Each operator: the current ones by position, then former ones.
+    /// Each operator's participation: current operators by position, then departed ones.
     pub operators: Vec<Participation>,
-    /// The gaps, the oldest first.
+    /// The runs of epochs with missing or incomplete data, oldest first.
     pub gaps: Vec<Gap>,
 }
 
-/// Epochs in a row of which something or all is unknown.
+/// A run of consecutive epochs whose earnings data is missing or incomplete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Gap {
-    /// The first of them.
+    /// The first epoch of the gap.
     pub epoch: u64,
-    /// When it began.
+    /// The start time of the gap's first epoch.
     pub time: u64,
-    /// How many they are.
+    /// The number of epochs in the gap.
     pub epochs: u64,
 }
 
-/// Sums over validators and epochs.
+/// Reward amounts and duty counts, summed over a set of validators and epochs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Totals {
-    /// What the beacon chain has paid for attestations, sync committees and blocks, less its penalties for them.
+    /// Consensus rewards for attestations, sync committees and blocks, minus the penalties for those duties.
     pub earned_gwei: i64,
-    /// What it would have paid without any loss. The value of a missed block is an estimate.
+    /// The consensus rewards that would have been earned with no losses. A missed block's value is an estimate.
     pub possible_gwei: i64,
     /// The part of `earned_gwei` for sync committees.
     pub sync_gwei: i64,
     /// The part of `earned_gwei` for blocks.
     pub block_gwei: i64,
-    /// What payloads pay the fee recipient, as the chain or else this node's beacon node has reported it. It is no part of `earned_gwei`.
+    /// Execution rewards paid to the fee recipient, according to the chain or else this node's beacon node. Not included in `earned_gwei`.
     pub execution_reported_gwei: i64,
-    /// The same for blocks of which this node has only an estimate.
+    /// Execution rewards for blocks whose value this node could only estimate. Not included in `earned_gwei`.
     pub execution_estimated_gwei: i64,
-    /// The attestations that were due.
+    /// The number of attestations that were due.
     pub attestations: i64,
-    /// Those that the chain has included.
+    /// The number of attestations that the chain included.
     pub included: i64,
-    /// Those for which the chain paid heads at all. It does not while it fails to finalize.
+    /// The number of attestations for which a head reward was available. There is none while the chain is not finalizing.
     pub heads_due: i64,
-    /// Those that named the correct head and were in the next block.
+    /// The number of attestations that had the correct head and were included in the next slot.
     pub correct_heads: i64,
-    /// The blocks that the chain has.
+    /// The number of proposed blocks that are on the chain.
     pub blocks: i64,
-    /// The blocks that it lacks.
+    /// The number of missed proposals.
     pub missed_blocks: i64,
     /// The part of `execution_reported_gwei` that this node has verified on the chain.
     pub verified_fees_gwei: i64,
-    /// What blocks have paid the fee recipient too little. It is no part of `possible_gwei`.
+    /// The total by which blocks underpaid the fee recipient. Not included in `possible_gwei`.
     pub lost_fees_gwei: i64,
 }
 
 impl Totals {
-    /// The names of the stored fields, which are also those of their columns in the file and in CSV.
+    /// The names of the stored fields, which are also their column names in the database and in CSV.
     pub(super) const NAMES: [&str; 12] = [
         "earned_gwei",
         "possible_gwei",
@@ -143,7 +144,7 @@ impl Totals {
         "missed_blocks",
     ];
 
-    /// The fields in the order of their names.
+    /// Returns the stored fields in the order of `NAMES`.
     pub(super) fn fields(&mut self) -> [&mut i64; 12] {
         [
             &mut self.earned_gwei,
@@ -171,36 +172,37 @@ impl Totals {
         self.lost_fees_gwei = self.lost_fees_gwei.saturating_add(other.lost_fees_gwei);
     }
 
-    /// Earned against possible, in percent. It is negative if penalties outweigh rewards, and `None` if nothing was possible.
+    /// Returns earned rewards as a percentage of possible rewards. Negative if penalties outweigh rewards, and `None` if no reward was
+    /// possible.
     pub fn earned_percent(&self) -> Option<f64> {
         percent(self.earned_gwei, self.possible_gwei)
     }
 
-    /// The attestations that the chain has included, in percent.
+    /// Returns the percentage of attestations that the chain included.
     pub fn included_percent(&self) -> Option<f64> {
         percent(self.included, self.attestations)
     }
 
-    /// The attestations with the correct head, in percent.
+    /// Returns the percentage of attestations with the correct head.
     pub fn correct_heads_percent(&self) -> Option<f64> {
         percent(self.correct_heads, self.heads_due)
     }
 }
 
-/// The cluster's sums over some days, and how complete they are.
+/// The cluster's totals for a range of days, and how complete the data is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Period {
-    /// The sums.
+    /// The totals for the period.
     #[serde(flatten)]
     pub totals: Totals,
-    /// The epochs of which all is known.
+    /// The number of epochs with complete data.
     pub known_epochs: u64,
-    /// The epochs of which something or all is unknown. The sums lack what was earned or lost in them.
+    /// The number of epochs with missing or incomplete data. The totals omit whatever is unknown about them.
     pub gap_epochs: u64,
 }
 
 impl Period {
-    /// The sum over these days.
+    /// Sums these days into one period.
     pub(super) fn of(days: &[Day]) -> Period {
         let mut sum = Period::default();
         for Day { period, .. } in days {
@@ -212,65 +214,65 @@ impl Period {
     }
 }
 
-/// One day of the cluster.
+/// The cluster's earnings for one UTC day.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Day {
     /// The date, as in `2026-11-21`.
     pub date: String,
-    /// When it began.
+    /// The start of the day, in Unix seconds.
     pub time: u64,
-    /// Its sums.
+    /// The day's totals.
     #[serde(flatten)]
     pub period: Period,
 }
 
-/// What the chain has paid in one epoch: for its blocks and sync committees, and for the attestations of the epoch before.
+/// The rewards paid in one epoch: for its blocks and sync committee messages, and for the previous epoch's attestations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EpochEarnings {
-    /// The epoch.
+    /// The epoch in which the rewards were paid.
     pub epoch: u64,
-    /// When it began.
+    /// The epoch's start time, in Unix seconds.
     pub time: u64,
-    /// Whether something or all of it is unknown.
+    /// Whether the epoch's data is missing or incomplete.
     pub is_gap: bool,
-    /// What was earned.
+    /// The consensus rewards earned, net of penalties.
     pub earned_gwei: i64,
-    /// What was possible.
+    /// The consensus rewards that would have been earned with no losses.
     pub possible_gwei: i64,
 }
 
-/// The sums of one validator.
+/// One validator's earnings over a range of days.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ValidatorEarnings {
-    /// Its index on the chain.
+    /// The validator's index on the chain.
     pub index: u64,
-    /// Its public key.
+    /// The validator's public key.
     pub public_key: GroupKey,
-    /// Its sums.
+    /// The validator's totals.
     #[serde(flatten)]
     pub totals: Totals,
 }
 
-/// A slot in which a validator of the cluster had to propose.
+/// A block proposal assigned to one of the cluster's validators, and what it earned.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Proposal {
-    /// The slot.
+    /// The proposal's slot.
     pub slot: u64,
-    /// When it began.
+    /// The slot's start time, in Unix seconds.
     pub time: u64,
     /// The validator's index.
     pub validator: u64,
-    /// Whether the chain lacks the block. A [`Loss`] with the same slot says why.
+    /// Whether the block is missing from the chain. A [`Loss`] with the same slot gives the reason.
     pub is_missed: bool,
-    /// What the beacon chain has paid for it. `None` if it is missed, or if the beacon node has not told.
+    /// The block's consensus reward. `None` if the block was missed, or if the beacon node did not report the reward.
     pub consensus_gwei: Option<i64>,
-    /// What its payload pays the fee recipient, if this node knows anything of that.
+    /// The amount that the payload pays the fee recipient, if this node knows or can estimate it.
     pub execution_gwei: Option<i64>,
-    /// Whether `execution_gwei` is only the value of this node's own block for the slot, or the most that can have arrived.
+    /// Whether `execution_gwei` is only an estimate: either the value of this node's own block for the slot, or an upper bound.
     pub is_execution_estimated: bool,
     /// Whether this node has verified `execution_gwei` on the chain.
     pub is_execution_verified: bool,
-    /// The block's way through this node, if the node has seen it.
+    /// The steps of the proposal as this node observed them, if it did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<BlockSteps>,
 }
@@ -288,7 +290,7 @@ pub enum PaidDuty {
 }
 
 impl PaidDuty {
-    /// Its name in a sentence.
+    /// Returns the duty's name for use in a sentence.
     pub fn noun(self) -> &'static str {
         match self {
             PaidDuty::Attestation => "attestation",
@@ -298,46 +300,46 @@ impl PaidDuty {
     }
 }
 
-/// Duties of one epoch that earned less than was possible, for one reason and with the same operators missing.
+/// A group of duties in one epoch that earned less than was possible, for the same reason and with the same operators missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Loss {
-    /// The slot of the first of them. It is the first of their epoch if this node did not see them.
+    /// The slot of the earliest duty in the group, or the epoch's first slot if this node did not observe the duties.
     pub slot: u64,
-    /// When that slot began.
+    /// The start time of `slot`, in Unix seconds.
     pub time: u64,
-    /// Their kind.
+    /// The kind of duty.
     pub duty: PaidDuty,
-    /// How many they are.
+    /// The number of duties in the group.
     pub count: u64,
-    /// The validator's index, if all are of one validator.
+    /// The validator's index, if all the duties belong to one validator.
     pub validator: Option<u64>,
-    /// Possible less earned.
+    /// The possible reward minus the earned reward.
     pub lost_gwei: i64,
-    /// The code of the reason.
+    /// The reason code, which `reason_text` explains.
     pub reason: String,
-    /// The names of the operators who were missing, as this node saw it.
+    /// The names of the operators who were missing, as observed by this node.
     pub missing: Vec<String>,
 }
 
-/// How many of the cluster's attestations an operator has signed, as this node saw it.
+/// How many of the cluster's attestations an operator signed, as observed by this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Participation {
     /// The operator's name.
     pub name: String,
-    /// Its position in the current lock. `None` if it has left the cluster.
+    /// The operator's position in the current lock, or `None` if they have left the cluster.
     pub position: Option<usize>,
-    /// The public key of its node, in hex. It identifies the operator across changes of the cluster.
+    /// The public key of the operator's node, in hex. It identifies the operator across cluster changes.
     pub node_key: String,
     /// The attestations for which a quorum of partial signatures reached this node, while the operator was in the cluster.
     pub attestations: i64,
-    /// Those for which its own partial signature arrived, at most an epoch after their slot.
+    /// The number of `attestations` for which this operator's partial signature arrived within an epoch of the slot.
     pub signed: i64,
-    /// The duties with a loss in which it was missing.
+    /// The number of duties with a loss for which this operator was missing.
     pub missing_in_losses: i64,
 }
 
 impl Participation {
-    /// The attestations that it has signed, in percent.
+    /// Returns the percentage of attestations that the operator signed.
     pub fn percent(&self) -> Option<f64> {
         percent(self.signed, self.attestations)
     }

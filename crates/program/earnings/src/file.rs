@@ -1,8 +1,8 @@
-//! The file of the history, as the node writes it: SQLite, with sums by validator and day.
+//! Writes the earnings history, an SQLite database with totals per validator and day.
 //!
-//! Validators are known by their public keys and operators by their node keys, so the file outlives changes of the cluster. An epoch that
-//! is not final keeps what it has added to the sums, so that it can be taken back after a reorganisation. Each operation has its own
-//! connection and one transaction, so nothing stays open that a deleted or full file could spoil.
+//! Validators are identified by public key and operators by node key, so the file survives cluster changes. Each epoch that is not final
+//! records what it added to the totals, so that it can be reverted after a reorg. Every operation uses its own connection and a single
+//! transaction, so a deleted file or a full disk cannot leave a broken connection behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -22,16 +22,17 @@ use super::fees::{Fee, FeeOutcome};
 use super::figures::Totals;
 use super::journal::Signatures;
 
-/// The version of the tables, in `PRAGMA user_version`.
+/// The schema version, stored in `PRAGMA user_version`.
 pub(super) const VERSION: i64 = 1;
 
-/// Days that are kept before the current one.
+/// The number of days retained before the current one.
 pub(super) const KEPT_DAYS: u32 = 366;
 
-/// The epochs for which the inclusion of attestations is kept: a day on Gnosis Chain, whose epochs are the shortest.
+/// The number of epochs for which attestation inclusion is retained: one day on Gnosis Chain, which has the shortest epochs.
 pub(super) const INCLUSION_EPOCHS: u64 = 1_080;
 
-/// The most rows of these tables. They hold a bad year on a large network. On a small one a cluster proposes more.
+/// The row limit for each of these tables. The limits cover a bad year on a large network. On a small network a cluster proposes more
+/// often, and may reach them sooner.
 const KEPT_ROWS: [(&str, i64); 6] = [
     ("losses", 600_000),
     ("proposals", 50_000),
@@ -41,10 +42,10 @@ const KEPT_ROWS: [(&str, i64); 6] = [
     ("inclusion", INCLUSION_EPOCHS.cast_signed()),
 ];
 
-/// In the table of days, the validator that stands for the whole cluster.
+/// The validator ID in the `days` table under which the whole cluster's totals are stored.
 pub(super) const CLUSTER: i64 = 0;
 
-/// The columns of [`Totals`] take the place of `TOTALS`.
+/// The original schema. `TOTALS` is replaced with the columns of [`Totals`].
 const TABLES: &str = "
     CREATE TABLE chain (root BLOB, genesis_time, slot_ms, slots_per_epoch, first_epoch);
     CREATE TABLE validators (id INTEGER PRIMARY KEY, public_key BLOB UNIQUE, chain_index);
@@ -59,35 +60,36 @@ const TABLES: &str = "
     CREATE TABLE losses (epoch, number, slot, duty, count, validator, lost_gwei, reason, missing TEXT,
         PRIMARY KEY (epoch, number)) WITHOUT ROWID;";
 
-/// Earlier releases neither make nor read these tables, so they leave the version as it is. [`Fee`] and [`BlockSteps`] are JSON.
+/// Tables that were added later. Earlier releases neither create nor read them, so they need no new schema version. [`Fee`] and
+/// [`BlockSteps`] are stored as JSON.
 const LATER_TABLES: &str = "
     CREATE TABLE IF NOT EXISTS fees (slot INTEGER PRIMARY KEY, epoch, block BLOB, is_known, fee TEXT);
     CREATE TABLE IF NOT EXISTS block_steps (slot INTEGER PRIMARY KEY, epoch, steps TEXT);
     CREATE TABLE IF NOT EXISTS attestations (epoch INTEGER PRIMARY KEY, count, possible_gwei, lost_gwei);
     CREATE TABLE IF NOT EXISTS inclusion (epoch INTEGER PRIMARY KEY, due, included, late);";
 
-/// Why the history cannot be read or written.
+/// An error reading or writing the earnings history.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// SQLite has failed.
+    /// SQLite returned an error.
     #[error("{0}")]
     Database(#[from] rusqlite::Error),
     /// The file cannot be created or moved.
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    /// Its content makes no sense.
+    /// The file's contents are corrupt.
     #[error("the file is corrupt")]
     Damaged,
-    /// It has the history of another chain.
+    /// The file holds the history of a different chain.
     #[error("the file belongs to a different chain")]
     OtherChain,
-    /// A newer release has written it.
+    /// The file was written by a newer release.
     #[error("the file was written by a newer release: install that release")]
     Newer,
 }
 
 impl FileError {
-    /// Whether the file's content is at fault, and not the disk.
+    /// Returns true if the error is caused by the file's contents rather than by the disk.
     pub fn is_damage(&self) -> bool {
         let FileError::Database(error) = self else {
             return matches!(self, FileError::Damaged | FileError::OtherChain);
@@ -100,7 +102,7 @@ impl FileError {
     }
 }
 
-/// The history of one node.
+/// A handle for writing a node's earnings history database.
 #[derive(Clone, Debug)]
 pub struct HistoryFile {
     path: PathBuf,
@@ -110,20 +112,21 @@ pub struct HistoryFile {
     operators: Vec<String>,
 }
 
-/// Which epochs the file has.
+/// Which epochs the history already contains, so that the collector knows what is left to fetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// The first epoch that belongs into the history. `None` until a validator is active.
+    /// The first epoch that the history covers. `None` until a validator is active.
     pub first: Option<Epoch>,
-    /// The latest epochs that are stored, completely or in part.
+    /// The recent epochs that are stored, completely or in part.
     pub stored: BTreeSet<Epoch>,
-    /// Those that are not final yet, with their anchors.
+    /// The stored epochs that are not final yet, each with the root of its last block.
     pub open: BTreeMap<Epoch, Root>,
-    /// Those that are neither final nor complete, so that a further try can replace them.
+    /// The stored epochs that are neither final nor complete, which a retry can replace.
     pub incomplete: BTreeSet<Epoch>,
 }
 
-/// The absolute paths under which a history at this path, its journal and its damaged copy are opened. SQLite resolves links first.
+/// Returns every absolute path that may be opened for a history at `path`: the database, its SQLite journal and its damaged copy. Paths
+/// with symlinks resolved are included, because SQLite resolves them first.
 pub fn files(path: &Path) -> Vec<PathBuf> {
     let whole = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let in_real_directory = || Some(whole.parent()?.canonicalize().ok()?.join(whole.file_name()?));
@@ -135,7 +138,7 @@ pub fn files(path: &Path) -> Vec<PathBuf> {
     real.into_iter().chain([whole]).flat_map(with_endings).collect()
 }
 
-/// Opens a file that exists. Readers and the writer wait for each other.
+/// Opens an existing history database. Readers and the writer wait for each other's locks.
 pub(super) fn connect(path: &Path) -> Result<Connection, FileError> {
     let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
     connection.busy_timeout(Duration::from_secs(10))?;
@@ -147,7 +150,7 @@ pub(super) fn connect(path: &Path) -> Result<Connection, FileError> {
     }
 }
 
-/// Makes an empty file a history.
+/// Creates the history's tables in an empty database.
 pub(super) fn create_tables(file: &Connection) -> rusqlite::Result<()> {
     file.execute_batch(&TABLES.replace("TOTALS", &Totals::NAMES.join(", ")))?;
     file.execute_batch(LATER_TABLES)?;
@@ -158,7 +161,7 @@ pub(super) fn version(connection: &Connection) -> rusqlite::Result<i64> {
     connection.query_row("PRAGMA user_version", [], |row| row.get(0))
 }
 
-/// SQLite has only signed integers. This keeps all bits.
+/// Casts to `i64`, preserving all bits, because SQLite only has signed integers.
 pub(super) fn signed(number: u64) -> i64 {
     number.cast_signed()
 }
@@ -168,7 +171,7 @@ pub(super) fn signed(number: u64) -> i64 {
     reason = "each operation fails, and changes nothing, if the file cannot be read or written"
 )]
 impl HistoryFile {
-    /// The history in this file, for operators with these node keys. Nothing is read yet.
+    /// Creates a handle for the history at `path`, without opening the file. `operators` holds the current operators' node keys.
     pub fn new(path: PathBuf, spec: &Spec, operators: Vec<String>) -> HistoryFile {
         HistoryFile {
             path,
@@ -178,12 +181,12 @@ impl HistoryFile {
         }
     }
 
-    /// Where it is.
+    /// Returns the path of the database file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Creates the file if it is missing, and examines it.
+    /// Creates the database if it is missing, and checks that it is intact and belongs to this chain.
     pub fn prepare(&self) -> Result<(), FileError> {
         if !self.path.try_exists()? {
             std::fs::File::create_new(&self.path)?;
@@ -204,14 +207,14 @@ impl HistoryFile {
         })
     }
 
-    /// Moves the file aside, over an earlier one, and returns its new place.
+    /// Renames the file with a `.damaged` suffix, replacing any earlier damaged copy, and returns the new path.
     pub fn set_aside(&self) -> Result<PathBuf, FileError> {
         let aside = self.path.with_added_extension("damaged");
         std::fs::rename(&self.path, &aside)?;
         Ok(aside)
     }
 
-    /// Which epochs from this one on the file has.
+    /// Returns which epochs the file contains, starting at `from`.
     pub fn progress(&self, from: Epoch) -> Result<Progress, FileError> {
         let file = connect(&self.path)?;
         let epoch = |number: i64| Epoch(number.cast_unsigned());
@@ -230,7 +233,7 @@ impl HistoryFile {
         Ok(Progress { first: first.map(epoch), stored, open, incomplete })
     }
 
-    /// Lets the history begin with this epoch, unless it has begun.
+    /// Sets the history's first epoch, unless it is already set.
     pub fn begin(&self, epoch: Epoch) -> Result<(), FileError> {
         self.write(|file| {
             Ok(file
@@ -239,7 +242,7 @@ impl HistoryFile {
         })
     }
 
-    /// Stores the names of the current operators, and adds their signatures.
+    /// Stores the current operators' names, and adds to their signature counts.
     pub fn add_signatures(&self, names: &[String], signatures: &Signatures) -> Result<(), FileError> {
         self.write(|file| {
             file.execute("UPDATE operators SET position = NULL", [])?;
@@ -264,12 +267,12 @@ impl HistoryFile {
         })
     }
 
-    /// Stores an epoch, in place of what the file has of it. One that is final stays as it is.
+    /// Stores an epoch's accounts, replacing any earlier data for it. An epoch that is already final is left unchanged.
     pub fn store(&self, accounts: &Accounts) -> Result<(), FileError> {
         self.write(|file| self.store_in(file, accounts))
     }
 
-    /// Stores the check of a block, in place of an earlier one for its slot.
+    /// Stores a block's fee check, replacing any earlier check for that slot.
     pub fn store_fee(&self, block: Root, fee: &Fee) -> Result<(), FileError> {
         let json = serde_json::to_string(fee).expect("numbers and texts are representable in JSON");
         let epoch = fee.slot / self.calendar.slots_per_epoch;
@@ -280,8 +283,8 @@ impl HistoryFile {
         })
     }
 
-    /// Stores the steps of a block. Those that an earlier process has seen stay, unless this one has taken part too. Steps that tell
-    /// nothing yet give way to later ones.
+    /// Stores the steps of a block proposal. Steps stored by an earlier process are replaced only if this process also took part in the
+    /// proposal, or if they contain no information yet.
     pub fn store_steps(&self, steps: &BlockSteps) -> Result<(), FileError> {
         const QUERY: &str = "INSERT INTO block_steps VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET steps = excluded.steps
             WHERE ? OR coalesce(steps ->> 'requested_ms', steps ->> 'decided_ms', steps ->> 'reason') IS NULL";
@@ -297,18 +300,18 @@ impl HistoryFile {
         self.write(|file| Ok(file.execute(QUERY, row).map(drop)?))
     }
 
-    /// Whether it is known what became of the fees of this block.
+    /// Returns true if a fee check with a known outcome is stored for this block.
     pub fn has_fee(&self, slot: eth::Slot, block: Root) -> Result<bool, FileError> {
         let query = "SELECT 1 FROM fees WHERE slot = ? AND block = ? AND is_known";
         Ok(connect(&self.path)?.prepare(query)?.exists(params![signed(slot.0), block.0])?)
     }
 
-    /// Takes back an epoch that a reorganisation has changed.
+    /// Reverts an epoch that a reorg has changed.
     pub fn take_back(&self, epoch: Epoch) -> Result<(), FileError> {
         self.write(|file| self.remove(file, epoch))
     }
 
-    /// Makes the epochs before this one final.
+    /// Marks all epochs before `before` as final, so that they can no longer be replaced or reverted.
     pub fn settle(&self, before: Epoch) -> Result<(), FileError> {
         self.write(|file| {
             Ok(file.execute("DELETE FROM open_epochs WHERE epoch < ?", [signed(before.0)]).map(drop)?)

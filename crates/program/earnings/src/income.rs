@@ -1,21 +1,21 @@
-//! Enters the checks of fees into the accounts: a verified payment is the income, and a shortfall is a loss.
+//! Applies fee checks to the accounts: a verified payment becomes the block's income, and a shortfall becomes a loss.
 //!
-//! The file keeps a beacon node's forecast and the later check apart, and its reader joins them. So it does not matter which comes first,
-//! or which a reorganisation replaces.
+//! The database stores the beacon node's forecast and the later check separately, and the reader joins them. So it does not matter which is
+//! stored first, or which one a reorg replaces.
 
 use crate::causes::{FEES_DIVERTED, FEES_MISSING, FEES_UNDERPAID};
 use crate::fees::{Fee, FeeOutcome};
 use crate::figures::{Loss, PaidDuty, Proposal, Totals};
 use crate::received::FeeEvidence;
 
-/// A proposal as it is stored, with the check of its fees if there is one.
+/// A stored proposal, with its fee check if there is one.
 pub(crate) struct Block {
     pub(crate) forecast: Proposal,
     pub(crate) fee: Option<Fee>,
 }
 
 impl Block {
-    /// The proposal with what the chain shows of its fees.
+    /// Returns the proposal, with its forecast execution reward replaced by the fee check's result, if any.
     pub(crate) fn proposal(&self) -> Proposal {
         let forecast = self.forecast.clone();
         let Some(fee) = &self.fee else { return forecast };
@@ -38,7 +38,7 @@ impl Block {
         }
     }
 
-    /// What the block has paid too little.
+    /// Returns the block's fee shortfall as a loss, if the fee check found a fault.
     pub(crate) fn loss(&self) -> Option<Loss> {
         let fee = self.fee.as_ref()?;
         let reason = match fee.outcome {
@@ -66,7 +66,7 @@ impl Block {
         })
     }
 
-    /// Replaces the forecast in sums that contain it.
+    /// Replaces this block's forecast execution reward in `totals` with the checked amount.
     pub(crate) fn correct(&self, totals: &mut Totals) {
         let forecast = self.forecast.execution_gwei.unwrap_or(0);
         totals.add(fees_of(&self.forecast, forecast.saturating_neg()));
@@ -79,7 +79,7 @@ impl Block {
     }
 }
 
-/// Sums that have this amount wherever the proposal's fees count.
+/// Returns totals with `gwei` in each field that this proposal's execution reward counts towards.
 fn fees_of(proposal: &Proposal, gwei: i64) -> Totals {
     if proposal.is_execution_estimated {
         return Totals { execution_estimated_gwei: gwei, ..Totals::default() };

@@ -1,4 +1,4 @@
-//! What this node has seen of the paid duties of the last epochs, kept until the chain tells what they earned.
+//! An in-memory journal of what this node observed about recent rewarded duties, kept until the chain reports what they earned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -10,24 +10,25 @@ use eth::{BuilderBid, Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
 use qbft::{Hash, PeerIndex};
 
-/// Epochs that are kept. An attestation is paid two epochs after its own began, and the rest is time for further tries.
+/// The number of epochs kept in the journal. An attestation is paid two epochs after its own epoch starts, and the rest leaves time for
+/// retries.
 const EPOCHS: u64 = 5;
 
-/// The journal of a node. The runtime writes it while the collector of rewards reads.
+/// This node's observations of recent duties, used to explain lost rewards. The runtime writes to it while the rewards collector reads.
 #[derive(Debug, Default)]
 pub struct Journal {
     seen: Mutex<Seen>,
-    /// By operator, the attestations that it has signed since they were last taken.
+    /// Each operator's count of signed attestations since the last `take_signatures`.
     signatures: Mutex<Signatures>,
     connected: Mutex<BTreeSet<PeerIndex>>,
 }
 
-/// What this node has seen of some epochs.
+/// This node's observations of the duties in a range of epochs.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
-    /// Shared with the copies that the collector holds for a while.
+    /// The observations for each duty. The `Arc` shares them with the snapshots that the rewards collector holds.
     pub(super) duties: BTreeMap<Duty, Arc<SeenDuty>>,
-    /// The cluster's proposers, in the epochs for which a beacon node has told them.
+    /// The cluster's proposers, for the epochs whose duties a beacon node has reported.
     pub(super) proposers: BTreeMap<Epoch, BTreeMap<Slot, ValidatorIndex>>,
     /// The slots without a block, in the epochs whose payments are known.
     pub(super) empty_slots: BTreeSet<Slot>,
@@ -37,20 +38,20 @@ pub struct Seen {
 pub(super) struct SeenDuty {
     /// This node and the peers that were connected when the duty began.
     pub(super) present: Option<BTreeSet<PeerIndex>>,
-    /// The validators whose duty is over, once for each seat. A large cluster has a hundred thousand of these, so it is a plain list.
+    /// The validators whose duty has ended, once per assignment. A large cluster has a hundred thousand of these, so this is a plain list.
     pub(super) ended: Vec<ShortKey>,
-    /// Why some of them were missed.
+    /// The reason for each validator that missed the duty.
     pub(super) missed: BTreeMap<GroupKey, Miss>,
-    /// What the payloads of this node's own blocks pay, in Gwei.
+    /// The payload value in Gwei of each candidate block that this node fetched.
     pub(super) offers: BTreeMap<Hash, u64>,
-    /// The bids of those blocks that promise a payment.
+    /// The bids in this node's candidate blocks that include a promised payment.
     pub(super) promises: BTreeMap<Hash, BuilderBid>,
     pub(super) decided: Option<Hash>,
-    /// The leader that has chosen the decided block.
+    /// The consensus leader that chose the decided block.
     pub(crate) author: Option<PeerIndex>,
 }
 
-/// Stands for a validator's key, in a sixth of the memory. If two keys had the same, a loss could be given the other validator's cause.
+/// A 64-bit hash of a validator's key, which takes a sixth of the memory. A collision could give a loss the other validator's cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ShortKey(u64);
 
@@ -63,19 +64,20 @@ impl ShortKey {
 #[derive(Clone, Debug)]
 pub(super) struct Miss {
     pub(super) reason: Reason,
-    /// The operators whose signatures were missing. `None` if that tells nothing, since nobody signed or had the time to.
+    /// The operators whose signatures were missing. `None` if that is not meaningful, because nobody signed or had time to.
     pub(super) absent: Option<Vec<PeerIndex>>,
 }
 
-/// Attestations that count for the operators' participation.
+/// Attestation signature counts, from which each operator's participation rate is computed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Signatures {
-    /// By epoch: how many count, and how many of them each operator has signed.
+    /// For each epoch: the number of attestations counted, and how many of them each operator signed.
     pub(super) epochs: BTreeMap<Epoch, (usize, Vec<usize>)>,
 }
 
 impl Signatures {
-    /// Counts the attestations of a closed duty that a quorum has signed. In the others a working operator may have had nothing to sign.
+    /// Adds a closed duty's attestations, counting only those that a quorum signed. For the others, even a healthy operator may have had
+    /// nothing to sign.
     fn count(&mut self, tally: &Tally, spec: &Spec) {
         if tally.partials.is_empty() {
             return;
@@ -94,14 +96,14 @@ impl Signatures {
 }
 
 impl Seen {
-    /// The cluster's proposers of this epoch, by slot, if a beacon node has told them.
+    /// Returns the cluster's proposers in this epoch by slot, if a beacon node has reported them.
     pub fn proposers(&self, epoch: Epoch) -> Option<BTreeMap<Slot, ValidatorIndex>> {
         self.proposers.get(&epoch).cloned()
     }
 }
 
 impl Journal {
-    /// Takes a notice of the engine.
+    /// Records an event from the engine.
     pub fn noticed(&self, event: &EngineEvent, me: PeerIndex, now: Slot, spec: &Spec) {
         match event {
             EngineEvent::Expected { duty, .. } => self.note(*duty, now, spec, |seen| {
@@ -121,7 +123,7 @@ impl Journal {
                 });
                 seen.ended.push(ShortKey::of(&report.key));
                 if let Some(miss) = miss {
-                    // A validator may have several seats in the sync committee.
+                    // A validator may hold several positions in the sync committee.
                     seen.missed.entry(report.key).or_insert(miss);
                 }
             }),
@@ -137,7 +139,7 @@ impl Journal {
         }
     }
 
-    /// Takes an input of the engine.
+    /// Records what is relevant from an engine input: the values of fetched blocks, and proposer duties.
     pub fn happened(&self, input: &Input, now: Slot, spec: &Spec) {
         match input {
             Input::Fetched { duty, value, info } if duty.kind == DutyKind::Proposer => {
@@ -163,19 +165,19 @@ impl Journal {
         }
     }
 
-    /// Takes the slots of an epoch that have no block. Its attestations are paid an epoch later.
+    /// Records an epoch's empty slots. They are needed an epoch later, when its attestations are paid.
     pub fn note_empty_slots(&self, epoch: Epoch, empty: impl Iterator<Item = Slot>, spec: &Spec) {
         let known = &mut self.seen.lock().empty_slots;
         known.retain(|slot| spec.epoch_of(*slot) != epoch && spec.epoch_of(*slot).0 + EPOCHS > epoch.0);
         known.extend(empty);
     }
 
-    /// Replaces the connected peers.
+    /// Updates the set of connected peers.
     pub fn set_connected(&self, connected: &BTreeSet<PeerIndex>) {
         self.connected.lock().clone_from(connected);
     }
 
-    /// What this node has seen of the duties that the chain pays for in this epoch.
+    /// Returns a snapshot of this node's observations of the duties that the chain pays for in this epoch.
     pub fn seen(&self, epoch: Epoch, spec: &Spec) -> Seen {
         let slots = spec.first_slot(Epoch(epoch.0.saturating_sub(1)))..spec.first_slot(Epoch(epoch.0 + 1));
         let seen = self.seen.lock();
@@ -187,10 +189,10 @@ impl Journal {
         }
     }
 
-    /// Who has chosen the cluster's block of this slot, and what this node's own block for it would have paid, in Gwei. Of several the
-    /// poorest counts, so that one beacon node cannot make a leader look dishonest.
+    /// Returns the operator who chose the cluster's block for this slot, and what this node's own block would have paid in Gwei. If the
+    /// node had several blocks, the lowest value is used, so that one beacon node cannot make a leader look dishonest.
     ///
-    /// A beacon node may report a promise at its face value. So `worth_gwei` says what a bid with a promise counts for.
+    /// A beacon node may report a builder's promised payment at face value, so `worth_gwei` supplies the value of such a bid.
     pub fn proposal(
         &self,
         slot: Slot,
@@ -204,7 +206,7 @@ impl Journal {
         (seen.author, offers.into_values().min())
     }
 
-    /// The operators' signatures since the last call.
+    /// Returns and resets the operators' signature counts.
     pub fn take_signatures(&self) -> Signatures {
         std::mem::take(&mut self.signatures.lock())
     }

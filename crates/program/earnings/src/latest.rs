@@ -1,4 +1,4 @@
-//! The newest figures of a running node, for its dashboard and its alerts.
+//! Holds a running node's latest earnings figures in memory, for the dashboard and alerts.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,10 +8,11 @@ use parking_lot::Mutex;
 use crate::fees::Fee;
 use crate::figures::Summary;
 
-/// How many checks of fees wait for an alert. A cluster with every block of a test network has that many in four epochs.
+/// The maximum number of fee checks kept for alerts. A cluster that proposes every block on a test network produces this many in four
+/// epochs.
 const KEPT_FEES: usize = 128;
 
-/// The newest figures. The tasks that collect them write while others read.
+/// The latest earnings summary and fee checks, shared between the tasks that collect them and their readers.
 #[derive(Debug, Default)]
 pub struct Latest {
     summary: Mutex<Option<Arc<Summary>>>,
@@ -19,24 +20,24 @@ pub struct Latest {
 }
 
 impl Latest {
-    /// Replaces what the validators have earned.
+    /// Replaces the earnings summary.
     pub fn set_summary(&self, summary: Summary) {
         *self.summary.lock() = Some(Arc::new(summary));
     }
 
-    /// What the validators have earned. `None` in the first moments after the start.
+    /// Returns the earnings summary, or `None` just after startup.
     pub fn summary(&self) -> Option<Arc<Summary>> {
         self.summary.lock().clone()
     }
 
-    /// Adds the check of a block's fees.
+    /// Adds a block's fee check.
     pub fn add_fee(&self, fee: Fee) {
         let mut fees = self.fees.lock();
         fees.push_front(fee);
         fees.truncate(KEPT_FEES);
     }
 
-    /// The latest checks of fees since the start, the last one first.
+    /// Returns the most recent fee checks since startup, newest first.
     pub fn fees(&self) -> Vec<Fee> {
         self.fees.lock().iter().cloned().collect()
     }

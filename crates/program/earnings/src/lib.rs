@@ -1,4 +1,4 @@
-//! What the validators earn, and why they lose.
+//! Records the validators' rewards and losses, with the cause of each loss, and builds reports from that history.
 //!
 //! ```text
 //!   beacon node ──► Payments ──┐

@@ -1,4 +1,4 @@
-//! Losses with one cause as one entry.
+//! Groups losses by cause, so that each cause is shown as one entry.
 
 use std::collections::BTreeMap;
 
@@ -9,33 +9,34 @@ use serde::Serialize;
 use super::causes::reason_text;
 use super::figures::{Loss, PaidDuty, Participation};
 
-/// What stands for the reasons of a standstill, at which each kind of duty stops at another step.
+/// The reason code and text for all losses from a cluster outage. They replace the engine's reasons, which differ because each kind of duty
+/// stops at a different step.
 const TOO_FEW_NODES: (&str, &str) = ("too_few_nodes", "too many nodes were offline for the cluster to sign");
 const STEPS_OF_A_STANDSTILL: [Reason; 3] =
     [Reason::Undecided, Reason::RandaoIncomplete, Reason::PartialsMissing];
 
-/// All losses with one reason and the same operators missing.
+/// A summary of all losses that have the same reason and the same missing operators.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Cause {
-    /// The duties in words, as in `1 block, 2 attestations`.
+    /// A description of the affected duties, such as `1 block, 2 attestations`.
     pub what: String,
-    /// The code of the reason, or `too_few_nodes`.
+    /// The losses' reason code, or `too_few_nodes` for a cluster outage.
     pub reason: String,
-    /// The reason in words.
+    /// The operator-facing explanation of the reason.
     pub why: &'static str,
     /// The names of the operators who were missing.
     pub missing: Vec<String>,
     /// The Unix time of the first loss.
     pub since: u64,
-    /// That of the last one.
+    /// The Unix time of the last loss.
     pub time: u64,
-    /// The validator's index, if all are of one validator.
+    /// The validator's index, if all the losses belong to one validator.
     pub validator: Option<u64>,
-    /// Possible less earned.
+    /// The possible rewards minus the earned rewards, over all the losses.
     pub lost_gwei: i64,
 }
 
-/// The causes of these losses. The one with the latest loss comes first.
+/// Groups the losses by cause. The cause with the most recent loss comes first.
 pub fn by_cause(losses: &[Loss], operators: &[Participation]) -> Vec<Cause> {
     let nodes = operators.iter().filter(|operator| operator.position.is_some()).count().max(1);
     let is_of_standstill = |loss: &Loss| {

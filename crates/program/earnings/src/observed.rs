@@ -1,4 +1,4 @@
-//! Tells the diagnosis what the accounts show.
+//! Reports earnings and fee check results to `diagnosis`.
 
 use diagnosis::Observations;
 use diagnosis::attempts::{FeeLoss, Miss};
@@ -11,7 +11,7 @@ use crate::fees::{Fee, FeeOutcome};
 use crate::figures::{PaidDuty, Proposal, Summary};
 
 impl Summary {
-    /// Replaces what the diagnosis knows of the attestations' rewards and of the latest block.
+    /// Updates `observed` with the recent attestation rewards and the outcome of the latest proposal.
     pub fn report_to(&self, observed: &mut Observations) {
         observed.earning = self.earning;
         observed.latest_booked_block = self
@@ -39,7 +39,7 @@ impl Summary {
 }
 
 impl Fee {
-    /// Gives the diagnosis the result of this check.
+    /// Records the result of this fee check in `observed`.
     pub fn report_to(&self, observed: &mut Observations) {
         let loss = match self.outcome {
             FeeOutcome::Unknown => return,

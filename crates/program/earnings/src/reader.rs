@@ -1,4 +1,4 @@
-//! Reads the history, whether or not its node runs.
+//! Reads summaries and reports from the earnings history. Works whether or not the node is running.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,19 +19,19 @@ use super::figures::{
 use super::file::{CLUSTER, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect, signed};
 use super::income::Block;
 
-/// The epochs, and the proposals and losses, of a [`Summary`].
+/// The number of recent epochs in a [`Summary`]. `SHOWN_ROWS` limits its proposals and losses.
 const SHOWN_EPOCHS: u64 = 64;
 const SHOWN_ROWS: i64 = 50;
 
-/// The most epochs that are looked at: a year of epochs of two seconds.
+/// The maximum number of epochs to scan, which is a year of two-second epochs.
 const MOST_EPOCHS: u64 = 16_000_000;
 
-/// An open history.
+/// An open connection for querying the earnings history.
 pub struct Reader {
     file: Connection,
     calendar: Calendar,
     today: Date,
-    /// The epochs that should be known by now.
+    /// The range of epochs that should have data by now.
     due: Range<u64>,
 }
 
@@ -39,7 +39,7 @@ type Rows<T> = Result<Vec<T>, FileError>;
 
 #[allow(clippy::missing_errors_doc, reason = "each query fails if the file cannot be read or is damaged")]
 impl Reader {
-    /// Opens the history at this time, in Unix seconds.
+    /// Opens the history at `path`. `now` is the current time in Unix seconds.
     pub fn open(path: &Path, now: u64) -> Result<Reader, FileError> {
         let file = connect(path)?;
         let query = "SELECT genesis_time, slot_ms, slots_per_epoch, first_epoch, (SELECT max(epoch) + 1 FROM epochs) FROM chain";
@@ -57,7 +57,7 @@ impl Reader {
         Ok(Reader { file, calendar, today: Date::at(now), due })
     }
 
-    /// All that is known from the first to the last of these days.
+    /// Builds the report for the days from `first` to `last`, inclusive.
     pub fn report(&self, first: Date, last: Date) -> Result<Report, FileError> {
         let _one_moment = self.file.unchecked_transaction()?;
         let days = self.days(first, last)?;
@@ -82,7 +82,7 @@ impl Reader {
         })
     }
 
-    /// What a running node shows.
+    /// Builds the summary that a running node shows in its dashboard and uses for alerts.
     pub fn summary(&self) -> Result<Summary, FileError> {
         let today = self.today;
         let calendar = self.calendar;
@@ -112,7 +112,7 @@ impl Reader {
         })
     }
 
-    /// The sums of each validator from the first to the last of these days.
+    /// Returns each validator's totals for the days from `first` to `last`, inclusive.
     pub fn validators(&self, first: Date, last: Date) -> Rows<ValidatorEarnings> {
         let sums = Totals::NAMES.map(|name| format!("sum({name})")).join(", ");
         let query = format!(
@@ -234,12 +234,13 @@ impl Reader {
         Ok(proposals)
     }
 
-    /// The steps of the latest `most` blocks, the last one first.
+    /// Returns the proposal steps of the latest `most` blocks, newest first.
     pub fn latest_steps(&self, most: usize) -> Rows<BlockSteps> {
         self.steps("ORDER BY slot DESC LIMIT ?", i64::try_from(most).unwrap_or(i64::MAX))
     }
 
-    /// The steps of all lost blocks, the last one first. Until a block's epoch is in the accounts, the node's own view counts.
+    /// Returns the proposal steps of all missed blocks, newest first. Until a block's epoch is in the history, the node's own observation
+    /// decides whether it was missed.
     pub fn steps_of_lost_blocks(&self) -> Rows<BlockSteps> {
         let booked = self.blocks(&self.due, i64::MAX)?;
         let is_missed: BTreeMap<u64, bool> =
@@ -250,7 +251,8 @@ impl Reader {
         Ok(all)
     }
 
-    /// An unreadable row is left out, so that it does not cost the whole history.
+    /// Reads the proposal steps that match an SQL clause. Unreadable rows are skipped, so that one bad row does not make the whole history
+    /// unusable.
     fn steps(&self, selection: &str, value: i64) -> Rows<BlockSteps> {
         if !self.file.table_exists(None, "block_steps")? {
             return Ok(Vec::new());
@@ -321,7 +323,7 @@ impl Reader {
         })
     }
 
-    /// The checks of the fees of the latest `most` blocks, the last one first.
+    /// Returns the fee checks of the latest `most` blocks, newest first.
     pub fn latest_fees(&self, most: u32) -> Result<Vec<Fee>, FileError> {
         let query = "SELECT min(epoch), max(epoch) FROM (SELECT epoch FROM fees ORDER BY slot DESC LIMIT ?)";
         let epochs =
@@ -332,7 +334,7 @@ impl Reader {
         Ok(fees)
     }
 
-    /// Leaves out the blocks that a reorganisation has removed since their check.
+    /// Returns the fee checks in these epochs, except for blocks that a reorg has since removed.
     fn fees(&self, epochs: &Range<u64>) -> Rows<Fee> {
         if !self.file.table_exists(None, "fees")? {
             return Ok(Vec::new());
@@ -411,7 +413,7 @@ impl Reader {
         Ok(operators)
     }
 
-    /// The slot of a row that begins with an epoch and a slot from the first of that, and when the slot began.
+    /// Returns the absolute slot and its start time, for a row whose first two columns are an epoch and a slot offset within it.
     fn slot(&self, row: &Row<'_>) -> rusqlite::Result<(u64, u64)> {
         let slot =
             number(row, 0)?.saturating_mul(self.calendar.slots_per_epoch).saturating_add_signed(row.get(1)?);
@@ -449,18 +451,20 @@ fn text(row: &Row<'_>, column: usize) -> rusqlite::Result<String> {
     Ok(harmless(&row.get::<_, String>(column)?))
 }
 
-/// The file may come from another operator, so its text must not steer a terminal.
+/// Strips control characters from stored text and truncates it. The file may come from another operator, and must not be able to control a
+/// terminal.
 fn harmless(text: &str) -> String {
     text.chars().filter(|character| !character.is_control()).take(200).collect()
 }
 
-/// The name in a row that has an operator's name and position after its first column. Another one may have a former operator's number.
+/// Reads an operator's name from a row with the name in column 1 and the position in column 2. A departed operator's name gets a prefix,
+/// because another operator may now have the same number.
 fn name(row: &Row<'_>) -> rusqlite::Result<String> {
     let previous = if optional(row, 2)?.is_none() { "former " } else { "" };
     Ok(format!("{previous}{}", text(row, 1)?))
 }
 
-/// The sums in a row that has them after two other columns.
+/// Reads the totals from a row, starting at its third column.
 fn totals(row: &Row<'_>) -> rusqlite::Result<Totals> {
     let mut totals = Totals::default();
     for (field, column) in totals.fields().into_iter().zip(2..) {

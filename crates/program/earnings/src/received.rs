@@ -1,7 +1,7 @@
-//! What a payload has provably paid the fee recipient.
+//! Determines how much a payload provably paid the fee recipient.
 //!
-//! A transaction only offers a payment, because it may fail. A balance also has the recipient's other income, and lacks what the
-//! recipient has spent. So the result is two bounds. A payment counts as made by the lower bound, and as not made by the upper one.
+//! A transaction only offers a payment, because it may fail. A balance change includes the recipient's other income and is reduced by its
+//! spending. The result is therefore two bounds: the lower bound can prove that a payment was made, and the upper bound that it was not.
 
 use beacon::api::payment::Payload;
 use eth::Address;
@@ -11,17 +11,18 @@ use crate::transaction::Transaction;
 
 const WEI_PER_GWEI: u128 = 1_000_000_000;
 
-/// How an amount is known.
+/// The kind of evidence for the amount that a block paid the fee recipient.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeEvidence {
-    /// The fee recipient's balance has risen by so much with the block, without withdrawals.
+    /// The fee recipient's balance rose by the amount in this block, excluding withdrawals.
     Balance,
-    /// The receipt of the block's last transaction shows whether that has succeeded.
+    /// The receipt of the block's last transaction shows whether the payment succeeded.
     Receipt,
-    /// The block's transactions offer the fee recipient no more than this. Releases up to 0.4.0 took such an offer for a payment.
+    /// The block's transactions transfer at most the amount to the fee recipient, if they succeeded. Releases up to 0.4.0 counted such a
+    /// transfer as a payment.
     Transfer,
-    /// The beacon chain pays it out of the builder's stake.
+    /// The beacon chain pays the amount out of the builder's stake.
     Bid,
     /// The block has no transactions.
     EmptyPayload,
@@ -31,81 +32,82 @@ pub enum FeeEvidence {
     None,
 }
 
-/// Why the node cannot tell what a block has paid.
+/// Why the node cannot determine what a block paid the fee recipient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UnknownReason {
-    /// No beacon node has shown the block, or the next one.
+    /// No beacon node returned the block, or the next one.
     BlockNotShown,
-    /// The chain has adopted the payload, but no beacon node has shown it.
+    /// The chain adopted the payload, but no beacon node returned it.
     PayloadNotShown,
-    /// The chain has gone on without the payload, and may or may not take the bid from the builder's stake.
+    /// The chain continued without the payload, and may or may not pay the bid from the builder's stake.
     PayloadNotAdopted,
-    /// The node has no execution node.
+    /// No execution client is configured.
     NoExecutionNode,
-    /// The execution node has not shown the receipt or the balances.
+    /// The execution client did not return the receipt or the balances.
     ExecutionNodeFailed,
     /// The fee recipient has other income or spending in the block.
     OtherPayments,
-    /// A builder's payload is empty, and the node has no own block to compare it with.
+    /// A builder's payload is empty, and the node has no block of its own to compare it with.
     NoOwnBlock,
-    /// A newer release has stored the reason.
+    /// A reason stored by a newer release, which this one does not recognise.
     #[serde(other)]
     Other,
 }
 
-/// What an execution node has shown of a payload.
+/// The execution client's data about a payload's effects, used to verify its payment.
 #[derive(Clone, Debug, Default)]
 pub struct Execution {
-    /// Whether the payload's last transaction has succeeded, by its receipt.
+    /// Whether the payload's last transaction succeeded, according to its receipt.
     pub has_last_succeeded: Option<bool>,
-    /// What the payload has done to the accounts of all fee recipients.
+    /// The payload's effect on each fee recipient's account, if known.
     pub accounts: Option<Vec<AccountChange>>,
 }
 
-/// What a payload has done to an account.
+/// A payload's effect on one execution-layer account.
 #[derive(Clone, Copy, Debug)]
 pub struct AccountChange {
-    /// The account.
+    /// The account's address.
     pub address: Address,
-    /// Its balance after the payload, minus its balance before.
+    /// The account's balance after the payload minus its balance before, in Wei.
     pub wei: i128,
-    /// Whether its nonce has changed, so that it has probably spent something.
+    /// Whether the account's nonce changed, which means that it probably spent something.
     pub has_sent: bool,
 }
 
-/// An amount, and how it is known.
+/// A lower or upper bound on a payment, with the evidence for it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Bound {
     wei: u128,
     pub(crate) evidence: FeeEvidence,
 }
 
-/// What the evidence shows of a payload's payment.
+/// Lower and upper bounds on what a payload paid the fee recipient.
 #[derive(Debug)]
 pub(crate) struct Received {
-    /// What the last transaction has provably paid. Builders pay with the last transaction.
+    /// The amount that the payload's last transaction provably paid. Builders pay in the last transaction.
     pub(crate) payment: Bound,
-    /// The priority fees, if the payload names the fee recipient and the balance shows them.
+    /// The priority fees, if the payload's fee recipient is the cluster's and the balance change confirms them.
     pub(crate) priority_fees: Option<Bound>,
-    /// The rise of the balance that neither a withdrawal nor an earlier transfer explains, unless the builder's payment has failed.
+    /// The balance increase that neither a withdrawal nor an earlier transfer explains. `None` if it is unknown, or if the builder's
+    /// payment failed.
     unexplained: Option<Bound>,
-    /// The most that can have reached the fee recipient, from anybody.
+    /// An upper bound on what the fee recipient received from all sources.
     pub(crate) most: Option<Bound>,
-    /// Why the bounds are not closer.
+    /// Why the bounds are not tighter. Reported if the outcome is unknown.
     pub(crate) reason: UnknownReason,
 }
 
-/// The rise of the fee recipients' balances, without withdrawals.
+/// The increase in the fee recipients' balances, excluding withdrawals.
 #[derive(Clone, Copy)]
 struct Gain {
     wei: u128,
-    /// Whether a recipient has spent something, so that more than the gain may have arrived.
+    /// Whether a recipient spent something, in which case it may have received more than the gain.
     has_spent: bool,
 }
 
 impl FeeEvidence {
-    /// The name in text and JSON.
+    /// Returns the evidence's name as used in text and JSON.
     pub fn name(self) -> &'static str {
         match self {
             FeeEvidence::Balance => "balance",
@@ -119,7 +121,7 @@ impl FeeEvidence {
 }
 
 impl UnknownReason {
-    /// The name in CSV and JSON.
+    /// Returns the reason's name as used in CSV and JSON.
     pub fn name(self) -> &'static str {
         match self {
             UnknownReason::BlockNotShown => "block_not_shown",
@@ -155,7 +157,7 @@ impl Gain {
             let withdrawals = payload.withdrawals.iter().filter(|one| one.address == account.address);
             let withdrawn_gwei: i128 = withdrawals.map(|one| i128::from(one.amount)).sum();
             let change = account.wei.saturating_sub(withdrawn_gwei.saturating_mul(WEI_PER_GWEI as i128));
-            // What a former recipient spends must not hide what the present one gets.
+            // Spending by a previous recipient must not hide what the current one receives.
             gain.wei = gain.wei.saturating_add(u128::try_from(change).unwrap_or(0));
             gain.has_spent |= change < 0 || account.has_sent;
         }
@@ -166,7 +168,7 @@ impl Gain {
 /// The last transaction of a payload, with its receipt.
 struct LastTransaction {
     value: u128,
-    /// What it pays the fee recipient if it succeeds. `None` if that depends on a contract's code.
+    /// The Wei that the transaction pays the fee recipient if it succeeds. `None` if that depends on a contract's code.
     offer: Option<u128>,
     is_forwarded: bool,
     has_succeeded: Option<bool>,
@@ -177,7 +179,7 @@ impl LastTransaction {
         self.has_succeeded == Some(false)
     }
 
-    /// What the transaction has provably paid. `most_fees` of the unexplained gain may be priority fees.
+    /// Returns the amount that the transaction provably paid. Up to `most_fees` of the unexplained gain may be priority fees.
     fn payment(&self, gain: Option<Gain>, unexplained: Option<u128>, most_fees: u128) -> Bound {
         if self.has_failed() {
             return Bound::default();
@@ -202,7 +204,7 @@ impl LastTransaction {
         Bound::default()
     }
 
-    /// What the fee recipient may have got from the transaction and passed on at once, as a contract can.
+    /// Returns the Wei that the fee recipient may have received from this transaction and forwarded immediately, as a contract can.
     fn may_be_passed_on(&self) -> u128 {
         match self.has_succeeded {
             Some(false) => 0,
@@ -214,7 +216,7 @@ impl LastTransaction {
 }
 
 impl Received {
-    /// Weighs the evidence for the payload of a block with this timestamp. `execution` is `None` without an execution node.
+    /// Computes the bounds for the payload of a block with this timestamp. `execution` is `None` if no execution client is configured.
     pub(crate) fn of(
         payload: &Payload,
         recipients: &[Address],
@@ -284,7 +286,7 @@ impl Received {
         }
     }
 
-    /// What the payload has provably paid towards a promise of so many Gwei.
+    /// Returns the amount that the payload provably paid towards a builder's promise of `promised_gwei`.
     pub(crate) fn towards_promise(&self, promised_gwei: u64) -> Bound {
         let mut paid = self.payment;
         if let Some(fees) = self.priority_fees {
@@ -298,7 +300,8 @@ impl Received {
     }
 }
 
-/// The most that has arrived according to the balance. Transfers that the balance lacks may have been passed on.
+/// Returns an upper bound on the amount received, based on the balance change. Transfers that the balance does not reflect may have been
+/// forwarded, so they are added.
 fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     if gain.has_spent {
         return None;
@@ -309,7 +312,8 @@ fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     Some(Bound::by_balance(gain.wei))
 }
 
-/// The most that has arrived in a payload whose earlier transactions call no unknown contract.
+/// Returns an upper bound on the amount received, based on the transfers alone. Only valid if none of the earlier transactions calls an
+/// unknown contract.
 fn most_by_transfers(offered_earlier: u128, last: &LastTransaction) -> Option<Bound> {
     if last.has_failed() {
         return Some(Bound { wei: offered_earlier, evidence: FeeEvidence::Receipt });

@@ -1,6 +1,7 @@
-//! The history as plain rows, so that a process with secrets can use its content without giving SQLite a file that another has written.
+//! Exports and imports the earnings history as plain rows, so that a process with secrets never has to let SQLite open a file that another
+//! process wrote.
 //!
-//! Each line is JSON: the name of a table, and the values of one row. The last line is `null`.
+//! Each line is JSON: a table name and the values of one row. The last line is `null`.
 
 use std::io::{BufRead, Read, Write};
 use std::path::Path;
@@ -27,10 +28,10 @@ const TABLES: [&str; 13] = [
     "attestations",
 ];
 
-/// The longest line. An open epoch of 100,000 validators takes some megabytes.
+/// The maximum line length. The row for a non-final epoch with 100,000 validators takes a few megabytes.
 const LINE_BYTES: u64 = 256 << 20;
 
-/// The most bytes of all lines. A year of 100,000 validators has less.
+/// The maximum total size of all lines. A year of history for 100,000 validators is smaller.
 const ALL_BYTES: u64 = 16 << 30;
 
 #[derive(Serialize, Deserialize)]
@@ -67,10 +68,10 @@ impl From<Cell> for Value {
     }
 }
 
-/// Writes all rows of the history at this path.
+/// Writes the rows of the history at `path` to `output`, one JSON line each.
 ///
 /// # Errors
-/// The file cannot be read, or the output fails.
+/// The file cannot be read, or the output cannot be written.
 pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError> {
     let file = connect(path)?;
     for table in TABLES {
@@ -92,10 +93,10 @@ pub fn export_rows(path: &Path, mut output: impl Write) -> Result<(), FileError>
     Ok(output.flush()?)
 }
 
-/// Replaces the history at this path by a new file with these rows. The former file is never opened.
+/// Replaces the history at `path` with a new file built from these rows. The old file is never opened.
 ///
 /// # Errors
-/// The rows are incomplete or fit no table, or the new file cannot be written. The former file stays then.
+/// The rows are incomplete or match no table, or the new file cannot be written. The old file is then left in place.
 pub fn import_rows(
     path: &Path,
     rows: impl BufRead,
@@ -106,13 +107,13 @@ pub fn import_rows(
     remove_if_present(&journal_of(&draft))?;
     std::fs::write(&draft, [])?;
     let filled = fill(&draft, rows);
-    // The process that has read the former file may write to its path, so it has to be gone before the new file is there.
+    // The process that read the old file can write to its path, so it must exit before the new file is moved there.
     end_reader()?;
     if let Err(error) = filled {
         remove_if_present(&draft)?;
         return Err(error);
     }
-    // SQLite would apply the former file's journal to the new one.
+    // SQLite would apply the old file's journal to the new one.
     remove_if_present(&journal_of(&path))?;
     Ok(std::fs::rename(&draft, &path)?)
 }

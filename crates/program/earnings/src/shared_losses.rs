@@ -1,17 +1,19 @@
-//! Tells an attestation's own loss from what the whole network has lost with it. The operators can mend only the former.
+//! Separates the rewards that an attestation lost on its own from those that the whole network lost too. Operators can only fix the first
+//! kind.
 
 use beacon::client::AttestationReward;
 
-/// The network shares the loss of a part of the reward if fewer of its validators have earned that part, in percent.
+/// If less than this percentage of the network's validators earned a reward component, losing it counts as a network-wide loss.
 const USUAL_PERCENT: i64 = 80;
 
-/// The source counts only if a block includes the attestation within so many slots.
+/// An attestation earns the source reward only if it is included within this many slots.
 pub(crate) const SOURCE_SLOTS: u64 = 5;
 
-/// What an attestation has lost that the network has not. `empty_slots` follow its own slot without a block.
+/// Returns the Gwei that an attestation lost, excluding network-wide losses. `empty_slots` is the number of empty slots directly after the
+/// attestation's slot.
 ///
-/// An ideal reward is its full amount times the share of the network that has earned it, while a penalty is the full amount. The head
-/// has no penalty, but the same weight as the source.
+/// An ideal reward is the full amount times the share of the network that earned it, whereas a penalty is the full amount. The head has no
+/// penalty, but has the same weight as the source.
 pub(crate) fn own_loss(paid: &AttestationReward, ideal: &AttestationReward, empty_slots: u64) -> i64 {
     let mut lost = 0;
     if is_usual(ideal.target, paid.target.saturating_abs()) {

@@ -1,11 +1,12 @@
-//! A report as CSV (RFC 4180), one table at a time. Amounts are whole Gwei, so no spreadsheet reads them by its language's decimal mark.
+//! Writes an earnings report as CSV (RFC 4180), one table at a time. Amounts are whole Gwei, so a spreadsheet's locale cannot misread a
+//! decimal separator.
 
 use std::io::Write;
 
 use super::calendar::Date;
 use super::figures::{Report, Totals, ValidatorEarnings};
 
-/// Writes the rows of one table.
+/// A CSV writer for one table of an earnings report.
 pub struct Csv<W: Write>(csv::Writer<W>);
 
 enum Cell {
@@ -34,7 +35,8 @@ fn sums(totals: Totals) -> impl Iterator<Item = Cell> {
 }
 
 impl Cell {
-    /// Text that a spreadsheet would take for a formula gets an apostrophe. It may also split cells at a semicolon.
+    /// Formats the cell so that it is safe to open in a spreadsheet. Text that looks like a formula gets a leading apostrophe, and
+    /// semicolons are replaced because they may split the cell.
     fn written(self) -> String {
         match self {
             Cell::Number(value) => value.map(|value| value.to_string()).unwrap_or_default(),
@@ -49,12 +51,12 @@ impl Cell {
 
 #[allow(clippy::missing_errors_doc, reason = "each method fails if the output cannot be written")]
 impl<W: Write> Csv<W> {
-    /// A table that is written there.
+    /// Creates a CSV writer that writes to `output`.
     pub fn new(output: W) -> Csv<W> {
         Csv(csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(output))
     }
 
-    /// A row for each day.
+    /// Writes the table of days, with one row per day.
     pub fn days(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(&["date", "known_epochs", "gap_epochs"], &names_of_sums())?;
         for day in &report.days {
@@ -64,13 +66,13 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
-    /// The head of a table of validators.
+    /// Writes the header row of the validator table.
     pub fn validator_head(&mut self) -> std::io::Result<()> {
         self.head(&["from", "to", "index", "public_key"], &names_of_sums())?;
         self.0.flush()
     }
 
-    /// A row for each validator, with its sums from the first to the last of these days.
+    /// Writes one row per validator, with its totals for the days from `first` to `last`.
     pub fn validators(
         &mut self,
         first: Date,
@@ -84,7 +86,7 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
-    /// A row for each proposal.
+    /// Writes the table of proposals, with one row per proposal.
     pub fn proposals(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(
             &["time", "slot", "validator", "is_missed"],
@@ -105,7 +107,7 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
-    /// A row for each block whose fees were checked.
+    /// Writes the table of fee checks, with one row per checked block.
     pub fn fees(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(
             &["time", "slot", "outcome", "named_address"],
@@ -143,7 +145,7 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
-    /// A row for each loss.
+    /// Writes the table of losses, with one row per loss.
     pub fn losses(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(&["time", "slot", "duty", "count", "validator"], &["lost_gwei", "reason", "missing"])?;
         for it in &report.losses {
@@ -161,7 +163,7 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
-    /// A row for each operator.
+    /// Writes the participation table, with one row per operator.
     pub fn operators(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(&["name", "position", "node_key"], &["attestations", "signed", "missing_in_losses"])?;
         for it in &report.operators {

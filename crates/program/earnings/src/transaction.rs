@@ -1,12 +1,12 @@
-//! Reads whom a transaction of the execution layer pays.
+//! Decodes just enough of an execution-layer transaction to determine whom it pays.
 
 use alloy_rlp::{Decodable, Header};
 use eth::{Address, Hash32};
 use sha3::{Digest, Keccak256};
 
-/// The contract through which builders pay proposers, at the same address on every chain. Its input is the block's timestamp in four
-/// bytes and then the recipient, who gets the whole value. In a block with another timestamp the call fails. The forwarder
-/// runs no code of the recipient.
+/// The forwarding contract through which builders pay proposers. It has the same address on every chain. Its input is the block's timestamp
+/// (four bytes) followed by the recipient, who receives the whole value. The call fails in a block with any other timestamp, and never runs
+/// the recipient's code.
 const FORWARDER: Address = Address(const_hex_address("feeeeee44046c3f61a8cc081e0918ef0de0a7ffc"));
 
 const fn const_hex_address(hex: &str) -> [u8; 20] {
@@ -16,26 +16,26 @@ const fn const_hex_address(hex: &str) -> [u8; 20] {
     }
 }
 
-/// The hash by which an execution node knows a transaction of a payload.
+/// Returns the Keccak-256 hash by which an execution client identifies an encoded transaction.
 pub fn transaction_hash(bytes: &[u8]) -> Hash32 {
     Hash32(Keccak256::digest(bytes).into())
 }
 
-/// The fields of a transaction that show what it pays.
+/// The fields of an execution-layer transaction that determine what it pays, and to whom.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Transaction<'a> {
-    /// `None` if it creates a contract.
+    /// The destination address, or `None` for a contract creation.
     to: Option<Address>,
-    /// In Wei.
+    /// The transferred value in Wei.
     pub(crate) value: u128,
     input: &'a [u8],
     gas_limit: u128,
-    /// The most that the block's fee recipient gets for a unit of gas, in Wei.
+    /// The maximum priority fee per unit of gas, in Wei.
     tip: u128,
 }
 
 impl<'a> Transaction<'a> {
-    /// `None` if it is damaged, or of an unknown type.
+    /// Decodes a transaction. Returns `None` if it is malformed or of an unknown type.
     pub(crate) fn read(bytes: &'a [u8]) -> Option<Transaction<'a>> {
         // The nonce comes first, in typed transactions after the chain. From type 2 on a cap of the whole price follows the tip.
         let (before_tip, after_tip, mut rest) = match bytes.split_first()? {
@@ -58,13 +58,13 @@ impl<'a> Transaction<'a> {
         Some(Transaction { to, value, input, gas_limit, tip })
     }
 
-    /// The most that it can pay in priority fees, in Wei.
+    /// Returns the most that the transaction can pay in priority fees, in Wei.
     pub(crate) fn largest_fee(&self) -> u128 {
         self.gas_limit.saturating_mul(self.tip)
     }
 
-    /// The Wei that it pays these addresses if it succeeds in the block with this timestamp. `None` if it goes to another address, whose
-    /// code may pay anybody, or if it gives the forwarder an unusual input.
+    /// Returns the Wei that the transaction pays to `recipients` if it succeeds in a block with this timestamp. `None` if it goes to
+    /// another address, whose code could pay anybody, or if it calls the forwarder with unusual input.
     pub(crate) fn offers(&self, recipients: &[Address], timestamp: u64) -> Option<u128> {
         let to = self.to?;
         if recipients.contains(&to) {
@@ -82,7 +82,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Whether it calls the builders' forwarding contract.
+    /// Returns true if the transaction calls the builders' forwarding contract.
     pub(crate) fn is_forwarded(&self) -> bool {
         self.to == Some(FORWARDER)
     }
@@ -95,7 +95,7 @@ pub(crate) mod tests {
     const TO: &str = "943535353535353535353535353535353535353535";
     const ONE_ETH: &str = "880de0b6b3a7640000";
 
-    /// A transaction of type 2 with a tip of one Gwei.
+    /// Encodes a type 2 transaction with a tip of one Gwei.
     pub(crate) fn encoded(to: Address, wei: u128, gas_limit: u64, input: &[u8]) -> Vec<u8> {
         let numbers = [1, 1, 1_000_000_000, 1, gas_limit].map(alloy_rlp::encode).concat();
         let fields =
@@ -154,7 +154,7 @@ pub(crate) mod tests {
         assert_eq!(transaction_hash(&[]).to_string(), of_nothing);
     }
 
-    /// Puts the length of a short list into its first byte.
+    /// Writes the length of a short RLP list into its header byte.
     fn with_length(mut bytes: Vec<u8>) -> Vec<u8> {
         let at = usize::from(bytes[0] < 0xc0);
         bytes[at] = 0xc0 + (bytes.len() - at - 1) as u8;

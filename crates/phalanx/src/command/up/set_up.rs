@@ -1,4 +1,4 @@
-//! The set-up of a node: what is checked before any other operator is involved, the agreement, and the key ceremony.
+//! Sets up a new node: runs the checks that need no other operator, agrees on the cluster definition, and runs the key ceremony.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -27,17 +27,17 @@ use crate::environment::runtime;
 use crate::signals::StopSignals;
 use crate::{passphrase, terminal};
 
-/// What a node needs to meet the others.
+/// The result of the pre-setup checks: everything a node needs to connect to the other operators and run the ceremony.
 pub(super) struct Prepared {
     pub(super) connection: Connection,
     pub(super) machine: Machine,
     pub(super) passphrase: Option<Passphrase>,
-    /// Keeps a second program out of the directory.
+    /// A lock on the data directory that keeps a second process out.
     _claim: Option<File>,
 }
 
-/// Refuses all that would fail later, when the others have done their part. Then takes up this operator's role. `network` is
-/// the one that an operator who joins has named.
+/// Checks up front for anything that would otherwise fail after the other operators have done their part, then determines this operator's
+/// role. `network` is the network that a joining operator specified, if any.
 pub(super) fn prepare(
     arguments: &Up,
     place: &Place,
@@ -84,7 +84,8 @@ pub(super) fn prepare(
     Ok((part, Prepared { connection, machine, passphrase, _claim }))
 }
 
-/// The files that this command reads or writes for its operator. In a container they may have no other place than the data directory.
+/// Returns the operator-supplied files that this command reads or writes. In a container, the data directory may be the only place for
+/// them.
 fn named_files(arguments: &Up) -> Vec<&Path> {
     let Up { invitation, seat: invitation_file, cluster, run, .. } = arguments;
     let flags = [
@@ -98,7 +99,7 @@ fn named_files(arguments: &Up) -> Vec<&Path> {
     flags.into_iter().flatten().chain(others.map(Path::new)).collect()
 }
 
-/// Tries all ports of the node at once, also those that it needs only when it runs.
+/// Checks that all of the node's ports can be bound at once, including those that are only needed after setup.
 fn require_free_ports(run: &Run) -> Result<(), ListenError> {
     let mut ports: Vec<_> =
         run.p2p_tcp_address.iter().map(|address| ("peers", "--p2p-tcp-address", *address)).collect();
@@ -117,7 +118,7 @@ fn require_free_ports(run: &Run) -> Result<(), ListenError> {
     Ok(())
 }
 
-/// Agrees with the others on a definition, then makes the keys with them.
+/// Agrees on a cluster definition with the other operators, then runs the key ceremony with them.
 pub(super) fn make_keys(
     arguments: &Up,
     place: &Place,
@@ -166,7 +167,7 @@ fn ceremony_options(
     Ok(ceremony::Options { invitations: agreement.invitations, passphrase, ..options })
 }
 
-/// What the ceremonies of a new cluster and of a newcomer share.
+/// Builds the ceremony options that are common to creating a cluster and joining an existing one.
 pub(super) fn options_of(
     arguments: &Up,
     place: &Place,
@@ -197,8 +198,8 @@ fn no_client() -> KeymanagerFlags {
     KeymanagerFlags { keymanager_address: None, keymanager_auth_token: None }
 }
 
-/// Whether this node may leave the ceremony: it has its keys, and all others that it does not see have left too. A node that
-/// was away at the end would wait for them in vain.
+/// Returns a progress callback that yields true once this node can leave the ceremony: it has its keys, and every peer that it is still
+/// waiting for has already left. Otherwise a node that was offline at the end would wait for them in vain.
 pub(super) fn needs_nothing_more() -> impl FnMut(&Progress) -> bool + Send {
     let mut gone = BTreeSet::new();
     let mut missing = Vec::new();

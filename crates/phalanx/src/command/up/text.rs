@@ -1,4 +1,4 @@
-//! What an operator reads while a cluster is set up.
+//! The messages that `phalanx up` shows the operator during cluster setup.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,19 +17,20 @@ use super::place::Place;
 use crate::command::cluster_files::{payments, recipients};
 use crate::terminal;
 
-/// Validators whose keys are listed.
+/// The maximum number of validator keys listed after the ceremony.
 const MAX_LISTED: usize = 10;
 
-/// What an operator risks who confirms before the nodes are known.
+/// The warning for an operator who confirms before the set of nodes is known, and so without comparing the verification code.
 pub(super) const UNCOMPARED: &str = "WARNING: confirming with the configuration hash or with --seat accepts any set of nodes. The cluster's creator could then fill \
      every other seat and control the keys. Only do this if one person owns all the machines. Otherwise, compare the verification code \
      with the other operators before anyone deposits.";
 
-/// What every operator should know before confirming. It is only shown: neither the hash of the terms nor the number covers it.
+/// The warning about the planned retirement of BLS signatures, shown before the operator confirms. It is informational: neither the
+/// configuration hash nor the verification code covers it.
 pub(super) const END_OF_BLS: &str = "Ethereum plans to retire BLS signatures around May 2027. No distributed validator has a migration\npath yet, so these validators \
      may have to exit then. Only a validator's withdrawal address will\nbe able to register a new key for it.";
 
-/// The invitations, for people to pass on. What the operator needs comes last, where it does not scroll away.
+/// Formats the invitations for the creator to send out. The instructions come last, so that they do not scroll off the screen.
 pub(super) fn invitations(
     invitations: &BTreeMap<PeerIndex, Invitation>,
     summary: &str,
@@ -60,14 +61,14 @@ pub(super) fn invitations(
     lines.join("\n")
 }
 
-/// When the first of them expires.
+/// Formats the earliest expiry time among the invitations.
 fn expiry(invitations: &BTreeMap<PeerIndex, Invitation>) -> String {
     let expires =
         invitations.values().map(|invitation| u64::from(invitation.expires)).min().unwrap_or_default();
     terminal::deadline(expires)
 }
 
-/// Writes a file for each of the operator's other machines.
+/// Writes one invitation file for each of the operator's other machines into the directory `place`, and prints how to use them.
 pub(super) fn write_invitation_files(
     invitations: &BTreeMap<PeerIndex, Invitation>,
     place: &Path,
@@ -89,17 +90,17 @@ pub(super) fn write_invitation_files(
     terminal::say(&lines.join("\n"))
 }
 
-/// What the first operator proposes.
+/// Describes the creator's proposed cluster to an invitee.
 pub(super) fn params(params: &ClusterParams) -> String {
     format!("You have been invited to run {}.\n{}.", summary(params), tolerance(params))
 }
 
-/// What a cluster with these terms tolerates.
+/// Describes how many faulty nodes a cluster with these parameters tolerates.
 pub(super) fn tolerance(params: &ClusterParams) -> String {
     diagnosis::tolerance::tolerance(params.nodes.into(), params.threshold.into())
 }
 
-/// The README's warning, for terms on mainnet.
+/// Returns the README's warning against staking on mainnet, if the cluster is for mainnet.
 pub(super) fn mainnet_warning(params: &ClusterParams) -> Option<&'static str> {
     if params.network().ok()?.name != "mainnet" {
         return None;
@@ -110,13 +111,13 @@ pub(super) fn mainnet_warning(params: &ClusterParams) -> Option<&'static str> {
     )
 }
 
-/// Warnings about the addresses in the terms, so that the first operator can correct them before anybody joins.
+/// Returns warnings about the addresses in the cluster parameters, so that the creator can correct them before anybody joins.
 pub(super) fn address_warnings(params: &ClusterParams) -> Vec<String> {
     let Ok(network) = params.network() else { return Vec::new() };
     burn::validator_warnings(network.genesis_fork_version, &params.addresses())
 }
 
-/// The terms in half a sentence.
+/// Summarises the cluster parameters as a phrase, such as "2 validators on hoodi with 4 nodes".
 pub(super) fn summary(params: &ClusterParams) -> String {
     let network = params.network().map_or_else(|why| why, |network| network.name.into_owned());
     format!(
@@ -127,7 +128,7 @@ pub(super) fn summary(params: &ClusterParams) -> String {
     )
 }
 
-/// The name of a cluster's chain.
+/// Returns the name of the cluster's network, or its fork version if the network is unknown.
 pub(super) fn network(definition: &Definition) -> String {
     definition.network().map_or_else(
         || format!("a chain with fork version {}", definition.fork_version),
@@ -135,7 +136,7 @@ pub(super) fn network(definition: &Definition) -> String {
     )
 }
 
-/// What all operators are about to agree on.
+/// Formats the confirmation screen: the cluster definition that the operators are about to agree on, and the verification code (`number`).
 pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String {
     let kind = if definition.compounding { ", compounding" } else { "" };
     let row = |what: &str, value: String| format!("  {what:<12}{value}");
@@ -164,7 +165,7 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
     lines.join("\n")
 }
 
-/// The result of the key ceremony.
+/// Formats the message shown after a successful key ceremony: the validator keys and the next steps.
 pub(super) fn made(lock: &Lock, place: &Place) -> String {
     let data = place.data().display();
     let mut lines = vec!["Key ceremony complete. This node has its key shares.".to_owned()];

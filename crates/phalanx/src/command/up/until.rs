@@ -1,17 +1,17 @@
-//! How `phalanx fleet join` has the set-up of a newcomer end early.
+//! Lets `phalanx fleet join` stop a joining operator's `phalanx up` early, through an internal environment variable.
 
-/// The variable with a word of [`Until`].
+/// The environment variable that selects an [`Until`] value.
 pub(in crate::command) const VARIABLE: &str = "_PHALANX_UP_UNTIL";
 
-/// What the number follows in the output, after the terms.
+/// The marker in the output of `phalanx up` that separates the cluster parameters from the verification code.
 pub(in crate::command) const NUMBER: &str = "\nnumber: ";
 
-/// Where `phalanx up` ends.
+/// The setup step after which `phalanx up` exits when `phalanx fleet join` runs it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::command) enum Until {
-    /// It prints the terms and the number, unless the operator has confirmed them.
+    /// Print the cluster parameters and the verification code, unless the operator has already confirmed them.
     Number,
-    /// It makes the keys, and runs no node.
+    /// Run the key ceremony, but do not start the node.
     Keys,
 }
 

@@ -1,4 +1,4 @@
-//! `phalanx validators list`.
+//! `phalanx validators list`: shows each validator's stage, balance and addresses.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {
     }
 }
 
-/// The validators, under a heading for each combination of addresses.
+/// Formats the validators as a table, grouped by withdrawal credentials and fee recipient.
 fn table(facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
     let mut groups: BTreeMap<(Option<Address>, CredentialKind, Address), Vec<&ValidatorSummary>> =
         BTreeMap::new();
@@ -94,7 +94,7 @@ fn table(facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
 /// The length of the longest stage label.
 const STAGE_WIDTH: usize = 20;
 
-/// ETH with four decimals, rounded down.
+/// Formats a Gwei amount as ETH with four decimals, rounded down.
 fn rounded(gwei: u64) -> String {
     format!("{}.{:04}", gwei / 1_000_000_000, gwei % 1_000_000_000 / 100_000)
 }
@@ -126,7 +126,7 @@ fn row(facts: &Facts, summary: &ValidatorSummary) -> String {
         .to_owned()
 }
 
-/// What the operator has to do or to know.
+/// Returns the warnings and next steps to show below the validator list.
 fn notes(lock: &Lock, facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
     let mut notes = Vec::new();
     let is_foreign = |(position, summary): &(usize, &ValidatorSummary)| {

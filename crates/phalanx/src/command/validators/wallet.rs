@@ -14,7 +14,7 @@ use crate::environment::runtime;
 use crate::errors::Help;
 use crate::terminal;
 
-/// The most transactions of one command. So many validators of 32 ETH fill a compounding one.
+/// The maximum number of validators, and so of transactions, in one command. This many validators of 32 ETH fill one compounding validator.
 const MAX_VALIDATORS: usize = 64;
 
 #[derive(Serialize)]
@@ -23,7 +23,7 @@ struct Unsigned {
     chain_id: u64,
     from: Option<String>,
     to: String,
-    /// Text, because JSON numbers lose digits.
+    /// The transaction's value in Wei. A string, because large JSON numbers lose precision.
     value_wei: String,
     data: String,
 }
@@ -83,7 +83,7 @@ pub(super) fn print(
     terminal::say(&lines.join("\n"))
 }
 
-/// The value of each request in Wei. It also adds a note on where that comes from.
+/// Returns the fee in Wei to send with each request, and adds a note to `checked` that explains how it was determined.
 async fn fee(arguments: &ForWallet, checked: &mut Checked) -> anyhow::Result<u128> {
     let contract = checked.transactions[0].to;
     let count = checked.transactions.len();

@@ -1,4 +1,4 @@
-//! Gives a cluster its ports in a fleet. The ports that any node's own settings name are taken.
+//! Assigns ports to the clusters in a fleet, avoiding any port that another node's own settings already use.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -10,12 +10,12 @@ use crate::errors::Help;
 use crate::fleet::{Fleet, MOST_CLUSTERS, Member, Ports, require_name, same_key};
 
 impl Member {
-    /// The addresses for peers that the node's own settings name. They count before those of the fleet.
+    /// Returns the P2P listen addresses in the node's own settings. They override the address that the fleet assigns.
     pub(crate) fn own_addresses_for_peers(&self) -> Vec<SocketAddr> {
         own_addresses(&self.directory, &["p2p-tcp-address"])
     }
 
-    /// The numbers of the fleet whose ports the node's own settings name.
+    /// Returns the sets of fleet ports that overlap with the listen addresses in the node's own settings.
     fn own_ports(&self) -> Vec<Ports> {
         let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
         own_addresses(&self.directory, &flags)
@@ -26,13 +26,13 @@ impl Member {
 }
 
 impl Fleet {
-    /// The ports of a cluster. A new one gets those that its node names itself, or else the first that no cluster has and that are free on
-    /// this machine.
+    /// Returns a cluster's ports, assigning them if the cluster is new. A new cluster gets the ports in its node's own settings, or else
+    /// the first unassigned ones that are free on this machine.
     pub(crate) fn admit(&self, name: &str) -> anyhow::Result<Ports> {
         self.admit_preferring(name, None)
     }
 
-    /// The same for a cluster that has had these ports on another machine.
+    /// Like `admit`, but tries `previous`, the ports that the cluster had on another machine, before searching for free ones.
     pub(crate) fn admit_preferring(&self, name: &str, previous: Option<Ports>) -> anyhow::Result<Ports> {
         let _claim = self.claim()?;
         let mut all = self.ports()?;
@@ -48,7 +48,7 @@ impl Fleet {
         {
             anyhow::bail!("{}", same_key(&twin.name));
         }
-        // A stopped node holds no port, so only its settings tell that it needs one.
+        // A stopped node binds no port, so only its settings show which ports it needs.
         let mut taken: BTreeSet<Ports> = all.values().copied().collect();
         taken.extend(others.iter().flat_map(Member::own_ports));
         let preferred = newcomer.own_ports().into_iter().chain(previous).find(|ports| !taken.contains(ports));

@@ -1,8 +1,8 @@
-//! The lines that the migration wrote into `phalanx.toml`. Until the operator edits one, it applies only where 0.7.0 would have kept its
-//! flag. The first start where it does not apply comments it out.
+//! Handles the lines that the migration from 0.7.0 wrote into `phalanx.toml`. Until the operator edits such a line, it applies only where
+//! 0.7.0 would have kept the flag. The first start where it does not apply comments it out.
 //!
-//! Such a line ends in a comment with checksums: of its own value, and of the settings that it depended on when it was written. So the
-//! line carries its own conditions, and they hold after a crash, after a downgrade, and in a read-only file.
+//! Each line ends in a comment with checksums of its own value and of the settings that it depended on when it was written. The line
+//! therefore carries its own conditions, which still hold after a crash, after a downgrade, and in a read-only file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,16 +17,16 @@ use crate::settings::{Origin, Setting, Settings};
 
 pub(in crate::settings) const MARK: &str = " # migrated: ";
 
-/// Each of these is decided before the lines that depend on it.
+/// The order in which migrated lines are evaluated, so that each of these is decided before the lines that depend on it.
 const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
 
-/// The flags that give way to an opposite flag on the command line.
+/// The migrated flags that a contradicting flag on the command line overrides.
 const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 
-/// A setting that waits until the settings that it depends on are known.
+/// A migrated setting whose evaluation is deferred until the settings that it depends on are known.
 pub(in crate::settings) struct Deferred {
     pub(super) setting: Setting,
-    /// `None` for headers that the operator has edited.
+    /// The checksums in the line's comment. `None` for beacon node headers that the operator has edited.
     checksums: Option<String>,
 }
 
@@ -47,7 +47,7 @@ impl Line<'_> {
 }
 
 impl Settings {
-    /// Formats a flag for `phalanx.toml`.
+    /// Formats a flag as a migrated line for `phalanx.toml`, with its checksum comment.
     pub(super) fn migrated_line(&self, name: &str, value: &str) -> String {
         let mut checksums = vec![checksum(name, value)];
         checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
@@ -55,7 +55,7 @@ impl Settings {
         format!("{name} = {}{MARK}{}\n", quoted(value), checksums.join(" "))
     }
 
-    /// Takes the conditional lines out of a file's settings.
+    /// Moves the conditional migrated lines from `settings` to `deferred`, to be evaluated later.
     pub(in crate::settings) fn defer_migrated_lines(&mut self, path: &Path, settings: &mut Vec<Setting>) {
         let text = file::read(path).unwrap_or_default();
         let lines: Vec<Line> =
@@ -75,7 +75,8 @@ impl Settings {
         }
     }
 
-    /// Takes the deferred lines that still apply. The migrated beacon nodes are never taken: they only say who may get the headers.
+    /// Applies the deferred lines that are still valid. Migrated beacon nodes are never applied: they only record which servers may receive
+    /// the headers.
     pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {
         let mut lines = std::mem::take(&mut self.deferred);
         lines.sort_by_key(|line| {
@@ -126,7 +127,7 @@ impl Settings {
             && self.emptied.iter().any(|setting| setting.name == name && setting.origin == Origin::Flag)
     }
 
-    /// Keeps the lines that this start does not use from coming back.
+    /// Comments out the migrated lines that this start no longer uses, so that they cannot take effect again.
     pub(super) fn comment_out_outdated_lines(&self, directory: &Path) {
         let own = self.outdated.iter().filter(|setting| setting.origin.is_own_file(directory));
         let mut outdated: BTreeSet<String> = own.map(|setting| setting.name.clone()).collect();
@@ -153,12 +154,14 @@ impl Settings {
     }
 }
 
-/// Comments out the migrated addresses of the machine that a backup comes from. Returns the text, and the addresses by flag name.
+/// Comments out the migrated addresses that are specific to the machine a backup came from. Returns the new text, and the removed addresses
+/// by flag name.
 pub(in crate::settings) fn without_machine_addresses(text: &str) -> (String, BTreeMap<String, String>) {
     comment_out(text, |name| MACHINE.contains(&name))
 }
 
-/// The mark goes too, so a line that the operator uncomments is their own.
+/// Comments out the migrated lines that `is_unwanted` selects, and returns the new text and the removed values. The checksum comment is
+/// dropped too, so a line that the operator uncomments becomes an ordinary setting.
 fn comment_out(text: &str, is_unwanted: impl Fn(&str) -> bool) -> (String, BTreeMap<String, String>) {
     let (mut updated, mut removed) = (String::new(), BTreeMap::new());
     for original in text.split_inclusive('\n') {
@@ -177,7 +180,7 @@ fn is_conditional(name: &str) -> bool {
     !dependencies(name).is_empty() || OVERRULED.contains(&name)
 }
 
-/// The settings whose change ends this one.
+/// Returns the settings that invalidate the migrated setting `name` when they change.
 fn dependencies(name: &str) -> &'static [&'static str] {
     if name == ENDPOINTS {
         return &[ENDPOINTS];

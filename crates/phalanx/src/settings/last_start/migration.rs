@@ -23,7 +23,8 @@ const HEAD: &str =
 const SIGNERS: &str = "web3signer-url";
 const SIGNER_FILES: &[&str] = &["web3signer-ca-file", "web3signer-cert-file", "web3signer-key-file"];
 
-/// Without one of its files, the validator API must not stay on an address that other machines can reach.
+/// The validator API's TLS files and address. If one file is missing, all are dropped, so that the API does not stay on an address that
+/// other machines can reach.
 const VALIDATOR_API: &[&str] =
     &["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
 
@@ -36,7 +37,7 @@ pub(super) const MACHINE: &[&str] = &[
     "validator-api-address",
 ];
 
-/// The flags that only fit one list of beacon nodes.
+/// The flags that are only valid for one particular list of beacon nodes.
 pub(super) const COUNTS: &[&str] = &["beacon-node-quorum", "beacon-node-clients"];
 
 /// When a setting on the left changed, 0.7.0 dropped the flags on the right. That keeps credentials away from other servers.
@@ -48,7 +49,7 @@ pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
 ];
 
 impl Settings {
-    /// The flags that 0.7.0 would have added to this start.
+    /// Returns the flags that 0.7.0 would have carried over into this start.
     pub(super) fn flags_kept_by_0_7(&self, last: &LastStart, directory: &Path) -> BTreeSet<String> {
         let mut kept = last.values.clone();
         kept.retain(|name, _| last.legacy.flags.contains(name) && !self.is_settled(name));
@@ -83,7 +84,7 @@ impl Settings {
         kept.keys().filter(|name| !dropped.contains(&name.as_str())).cloned().collect()
     }
 
-    /// The kept flags that a flag of this command line overrules.
+    /// Returns the flags kept by 0.7.0 that a flag on the current command line contradicts.
     pub(super) fn contradicted_flags(&self) -> Vec<&'static str> {
         let typed = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
         let mut contradicted = Vec::new();
@@ -110,7 +111,8 @@ impl Settings {
         }
     }
 
-    /// Tells the operator about flags that are in effect without being on the command line or in a configuration file.
+    /// Returns a note for the operator about flags kept by 0.7.0, which are in effect without appearing on the command line or in a config
+    /// file.
     pub(in crate::settings) fn unmigrated_note(&self, directory: &Path) -> Option<String> {
         if self.unmigrated.is_empty() {
             return None;
@@ -122,7 +124,7 @@ impl Settings {
         ))
     }
 
-    /// Notes which flags of 0.7.0 this start has reused. The first start that names a beacon node still has to migrate them.
+    /// Records in `start` which flags kept by 0.7.0 this start has reused. The first start that sets a beacon node will migrate them.
     pub(super) fn postpone_migration(&self, start: &mut LastStart) {
         let Legacy { flags, own_file, .. } = &self.last_start.legacy;
         let is_reused = |name: &&String| {
@@ -137,7 +139,7 @@ impl Settings {
         }
     }
 
-    /// Moves the flags from `start` to the node's `phalanx.toml`. Those that cannot be moved are noted in `start`.
+    /// Moves the flags kept by 0.7.0 from `start` to the node's `phalanx.toml`. Flags that cannot be moved are recorded in `start`.
     pub(super) fn migrate(&self, start: &mut LastStart, directory: &Path) {
         let mut flags = start.values.clone();
         flags.retain(|name, _| self.unmigrated.contains(name));
@@ -181,7 +183,8 @@ impl Settings {
         start.legacy = Legacy { flags: left, own_file, is_restored: false };
     }
 
-    /// Appends those flags to the file that would take effect there, and returns their names. Existing lines are never changed.
+    /// Appends the flags to the config file, skipping any that would have no effect there, and returns the names of those appended.
+    /// Existing lines are never changed.
     fn append(&self, path: &Path, flags: &BTreeMap<String, String>) -> anyhow::Result<BTreeSet<String>> {
         let mut text = read_for_update(path)?;
         let present = file::parse_toml(path, &text, &mut Vec::new())?;
@@ -223,7 +226,8 @@ impl Settings {
     }
 }
 
-/// The text of the node's `phalanx.toml`, which is empty if there is none. Fails if the file must not be replaced.
+/// Reads the node's `phalanx.toml` before rewriting it. Returns an empty string if it does not exist, and fails if it is read-only or not a
+/// regular file.
 pub(super) fn read_for_update(path: &Path) -> anyhow::Result<String> {
     let Ok(metadata) = path.symlink_metadata() else { return Ok(String::new()) };
 

@@ -1,6 +1,6 @@
-//! The format of `last-start.toml`: flag names with their values, and a few keys that say where the values came from.
+//! The format of `last-start.toml`: flag names with their values, and a few keys that record where the values came from.
 //!
-//! Releases up to 0.7.0 stored the latter in comments. Those are still written, so that an operator can downgrade.
+//! Releases up to 0.7.0 recorded the sources in comments. Those comments are still written, so that an operator can downgrade.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -23,21 +23,22 @@ const OLD_FROM_FLAGS: &str = "# From flags:";
 const OLD_OWN_FILE: &str = "# In phalanx.toml: ";
 const OLD_RESTORED: &str = "# Restored from a backup.";
 
-/// The settings of one start. It has no `Debug`, because values may be secrets.
+/// The contents of `last-start.toml`: the settings that the node last started with. Does not implement `Debug`, because values may be
+/// secrets.
 #[derive(Clone, Default)]
 pub(in crate::settings) struct LastStart {
-    /// The values by flag name. Relative paths start in the node's directory.
+    /// The values by flag name. Relative paths are resolved against the node's directory.
     pub(in crate::settings) values: BTreeMap<String, String>,
-    /// True for `phalanx up`, false for `phalanx run`.
+    /// True if the node was started by `phalanx up`, false if by `phalanx run`.
     pub(super) is_by_up: bool,
-    /// The values that came from a command line.
+    /// The names of the settings that came from a command line.
     pub(super) from_flags: BTreeSet<String>,
-    /// The values that came from a source that is read again at each start.
+    /// The names of the settings that came from a source that is read again at each start, such as a config file.
     pub(super) from_files: BTreeSet<String>,
     pub(super) legacy: Legacy,
 }
 
-/// What is needed to migrate the flags that 0.7.0 kept from one start to the next. Empty once that is done.
+/// The state needed to migrate the flags that 0.7.0 kept between starts. Empty once the migration is complete.
 #[derive(Clone, Default)]
 pub(super) struct Legacy {
     /// The flags that 0.7.0 would keep.
@@ -49,7 +50,7 @@ pub(super) struct Legacy {
 }
 
 impl LastStart {
-    /// Reads the file in a node's directory. Returns `None` if there is none.
+    /// Reads `last-start.toml` in a node's directory. Returns `None` if it does not exist.
     pub(super) fn read(directory: &Path, warnings: &mut Vec<String>) -> anyhow::Result<Option<LastStart>> {
         let path = directory.join(names::LAST_START);
         if !path.is_file() {
@@ -83,7 +84,7 @@ impl LastStart {
         Ok(start)
     }
 
-    /// The same for callers that can do without the file: a missing or unreadable one has no values.
+    /// Reads `last-start.toml` in a node's directory, treating a missing or unreadable file as empty.
     pub(in crate::settings) fn read_or_default(directory: &Path) -> LastStart {
         LastStart::read(directory, &mut Vec::new()).ok().flatten().unwrap_or_default()
     }

@@ -27,7 +27,7 @@ struct Kind {
     content: Content,
     /// What the screen has to show. Here and below, `NAMED` stands for the key of the named validator.
     shown: &'static [&'static str],
-    /// The files that an approval deletes. Each approval also adds its statement and the operator's consent.
+    /// The files that an approval deletes. Each approval also adds its signed message and the operator's consent.
     deleted: &'static [&'static str],
     /// What running nodes then change beside their suggestions. `None` for a key ceremony, which replaces most files.
     carried_out: Option<&'static [(Difference, &'static str)]>,

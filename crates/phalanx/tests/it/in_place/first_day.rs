@@ -21,7 +21,7 @@ impl Cluster {
         }
     }
 
-    /// Where a node keeps this operator's parcel of its present lock.
+    /// Returns the path at which the node `holder` stores this operator's share bundle for the current lock.
     fn bundle(&self, holder: usize, operator: usize) -> PathBuf {
         let lock = self.lock(holder);
         self.directory(holder).join(format!(
@@ -71,7 +71,7 @@ fn a_first_day_backup_signs_for_all_validators_after_three_changes_and_a_removed
     let second = cluster.start(2);
     wait_until(|| cluster.bundle(2, 2).exists());
 
-    // The operator brings an outdated parcel, and the only peer that runs has a damaged one.
+    // The operator supplies an outdated share bundle, and the only running peer has a damaged one.
     let shares = keystores(&cluster.directory(3));
     drop((lost, second));
     fs::write(cluster.bundle(0, 2), "{}").expect("written");

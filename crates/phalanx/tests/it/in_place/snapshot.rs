@@ -15,7 +15,7 @@ pub(super) fn take(cluster: &Cluster) -> PathBuf {
     snapshot
 }
 
-/// Starts the snapshot in place of the stopped node 3. It cannot dial, so the peers that dial it have to tell it of its end.
+/// Starts the snapshot in place of the stopped node 3. It cannot dial, so the peers that dial it must tell it that its lock was replaced.
 pub(super) fn assert_learns_of_replacement(cluster: &Cluster, snapshot: &Path) {
     fs::remove_dir_all(cluster.directory(3)).expect("it was there");
     fs::rename(snapshot, cluster.directory(3)).expect("it is moved");

@@ -11,7 +11,8 @@ use crate::process::wait_until;
 use crate::program::Running;
 use crate::web::{HttpResponse, serve};
 
-/// A keymanager that answers as Web3Signer does, and the keys that it has got, in their order. It refuses the first import.
+/// Starts a mock keymanager that responds like Web3Signer and rejects the first import. Returns its address and the keys that it has
+/// received, in order.
 fn keymanager() -> (String, Arc<Mutex<Vec<String>>>) {
     let (keys, has_refused) = (Arc::<Mutex<Vec<String>>>::default(), AtomicBool::new(false));
     let held = Arc::clone(&keys);

@@ -76,7 +76,7 @@ impl Reader {
         String::from_utf8_lossy(&self.screen[position..]).replace('\r', "")
     }
 
-    /// Answers every question with yes until this text comes, and returns what was shown.
+    /// Replies yes to every prompt until `text` appears, and returns the output.
     #[track_caller]
     fn read_until(&mut self, text: &str) -> String {
         let (before, until) = (self.screen.len(), Instant::now() + 2 * step_limit());
@@ -98,7 +98,7 @@ impl Reader {
         }
     }
 
-    /// A passphrase is asked for without an echo.
+    /// Returns true if terminal echo is on. It is off during a passphrase prompt.
     fn echoes(&self) -> bool {
         // SAFETY: the structure consists of numbers, and the call writes one of its kind.
         unsafe {
@@ -114,7 +114,7 @@ impl Reader {
         self.read_until(PROMPT)
     }
 
-    /// Enters the line until its result is the wanted one, as a reader does who is told that it is too early.
+    /// Re-enters the line until `is_wanted` accepts its output, as a user would after a "too early" message.
     #[track_caller]
     fn repeat(&mut self, line: &str, is_wanted: impl Fn(&Reader, &str) -> bool) -> String {
         let until = Instant::now() + step_limit();
@@ -255,7 +255,7 @@ fn the_commands_of_the_page_on_gloas_cross_the_fork_and_distinguish_the_relays()
         if command == "phalanx report" {
             reader.see("report", distinguishes_relays);
         }
-        // Both judge the machine too, so their exit codes depend on its load.
+        // Both also assess the machine, so their exit codes depend on its load.
         let is_final = ["phalanx check", "phalanx status"].contains(&command);
         let shown = if is_final { reader.enter(step) } else { reader.succeed(step) };
         if page.contains(&format!("```console\n$ {command}\n")) {

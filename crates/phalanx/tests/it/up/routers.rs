@@ -44,7 +44,7 @@ fn calls_to_other_hosts(program: &Command, flags: &str) -> Vec<String> {
     let leaves = |call: &&str| {
         call.contains("sa_family=AF_INET") && !call.contains("\"127.0.0.1\"") && !call.contains("\"::1\"")
     };
-    // The node asks the system for its route by connecting a UDP socket, which sends nothing. A connection over TCP would be in progress.
+    // The node looks up its route by connecting a UDP socket, which sends nothing. A TCP connect would return EINPROGRESS.
     let requests_for_route = |call: &&str| {
         let is_probe = call.contains("\"203.0.113.77\"") || call.contains("\"2001:db8:ffff:ffff::1\"");
         is_probe && call.contains(" connect(") && call.contains("htons(9)") && !call.contains("EINPROGRESS")

@@ -63,7 +63,7 @@ fn an_invitation_is_taken_as_it_arrives_by_every_way() {
     third.answer("Paste the invitation", &invitations[2][..120]);
     third.answer("is incomplete", &message(2));
     third.answer(PROMPT, "yes");
-    // The line "no" of the message was not taken for the answer.
+    // The line "no" in the pasted message was not mistaken for a reply to the prompt.
     third.shows("waiting for all operators");
     [first, third].into_iter().for_each(Terminal::stop);
 }

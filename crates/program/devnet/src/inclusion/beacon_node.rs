@@ -1,4 +1,4 @@
-//! Requests for a chain's duties and blocks.
+//! A minimal Beacon API client that fetches a real chain's duties and blocks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use url::Url;
 
 use crate::Error;
 
-/// The beacon node of a real chain.
+/// A client for a real chain's beacon node, used to check which duties were included.
 #[derive(Debug)]
 pub struct BeaconNode {
     url: Url,
@@ -28,24 +28,24 @@ pub struct BeaconNode {
 /// The duties of all validators in an epoch.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EpochDuties {
-    /// The epoch.
+    /// The epoch that the duties belong to.
     pub epoch: u64,
-    /// The attestation committees of its slots.
+    /// The attestation committees for the epoch's slots.
     pub committees: Vec<Committee>,
-    /// The proposers of its slots.
+    /// The proposers for the epoch's slots.
     pub proposers: Vec<ProposerDuty>,
-    /// The members of its sync committee, by position.
+    /// The sync committee members, in position order.
     pub sync_committee: Vec<ValidatorIndex>,
-    /// Who votes on payloads, from Gloas on.
+    /// The payload timeliness committee duties. Empty before Gloas.
     #[serde(default)]
     pub payload_committee: Vec<PtcDuty>,
 }
 
 impl BeaconNode {
-    /// Asks a beacon node for its chain's configuration. `timeout` is that of each request.
+    /// Creates a client and fetches the chain's configuration. `timeout` applies to each request.
     ///
     /// # Errors
-    /// The node does not answer, or its configuration lacks something.
+    /// The beacon node does not respond, or its configuration is incomplete.
     pub async fn connect(url: Url, timeout: Duration) -> Result<BeaconNode, Error> {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let failed = |why: String| Error::BeaconNode { url: url.clone(), why };
@@ -57,7 +57,7 @@ impl BeaconNode {
         Ok(BeaconNode { url, http, spec })
     }
 
-    /// Where the node is.
+    /// Returns the beacon node's URL.
     pub fn url(&self) -> &Url {
         &self.url
     }
@@ -67,10 +67,10 @@ impl BeaconNode {
         &self.spec
     }
 
-    /// The duties of an epoch, which is the current one or next to it: beacon nodes do not answer for older ones.
+    /// Fetches the duties of the current epoch or an adjacent one. Beacon nodes do not serve older epochs.
     ///
     /// # Errors
-    /// The node does not answer, or refuses.
+    /// The beacon node does not respond, or rejects the request.
     pub async fn duties(&self, epoch: Epoch) -> Result<EpochDuties, Error> {
         #[derive(Deserialize)]
         struct SyncCommittee {
@@ -97,19 +97,19 @@ impl BeaconNode {
         })
     }
 
-    /// The block of a slot, if there is one.
+    /// Fetches the block at this slot, if there is one.
     ///
     /// # Errors
-    /// The node does not answer, or its block lacks something.
+    /// The beacon node does not respond, or the block is missing a field.
     pub async fn block(&self, slot: Slot) -> Result<Option<Block>, Error> {
         let request = self.http.get(join(&self.url, &format!("eth/v2/beacon/blocks/{slot}")));
         optional_data(&self.url, request).await
     }
 
-    /// The head and the checkpoints.
+    /// Fetches the head slot and the justified and finalized epochs.
     ///
     /// # Errors
-    /// The node does not answer.
+    /// The beacon node does not respond.
     pub async fn status(&self) -> Result<ChainStatus, Error> {
         #[derive(Deserialize)]
         struct Checkpoints {
@@ -129,10 +129,10 @@ impl BeaconNode {
         })
     }
 
-    /// The indices of the validators that the chain knows by these keys.
+    /// Looks up the validator indices for these public keys. Keys that the chain does not know are left out.
     ///
     /// # Errors
-    /// The node does not answer.
+    /// The beacon node does not respond.
     pub async fn validators(
         &self,
         keys: &[PublicKeyBytes],
@@ -160,13 +160,13 @@ fn join(url: &Url, path: &str) -> Url {
     url.join(path).expect("paths of the Beacon API join")
 }
 
-/// The `data` of an answer.
+/// Sends a request and returns the `data` field of the response.
 async fn data<T: DeserializeOwned>(url: &Url, request: RequestBuilder) -> Result<T, Error> {
     let data = optional_data(url, request).await?;
     data.ok_or_else(|| Error::BeaconNode { url: url.clone(), why: "it returned 404 Not Found".to_owned() })
 }
 
-/// The `data` of an answer, unless that is 404.
+/// Sends a request and returns the `data` field of the response, or `None` on a 404.
 async fn optional_data<T: DeserializeOwned>(url: &Url, request: RequestBuilder) -> Result<Option<T>, Error> {
     #[derive(Deserialize)]
     struct Data<T> {

@@ -1,10 +1,10 @@
-//! The signer's own slashing protection.
+//! The mock remote signer's own slashing protection, independent of the nodes' ledgers.
 
 use cluster::GroupKey;
 use eth::{PublicKeyBytes, Root, Slot};
 use slashing::{DutyId, Item, Ledger, MemoryStore, Request, Signable};
 
-/// The history of each of its keys, in memory.
+/// The in-memory signing history of each of the signer's keys.
 #[derive(Debug)]
 pub(super) struct Protection(Ledger<MemoryStore>);
 
@@ -16,7 +16,7 @@ impl Protection {
         Protection(ledger)
     }
 
-    /// Records the signature, or says why it must not be.
+    /// Records a block or attestation that is about to be signed, or returns why signing it is unsafe.
     pub(super) fn permit(
         &mut self,
         key: PublicKeyBytes,

@@ -1,4 +1,4 @@
-//! Reads signing requests and computes what is signed, as the API's definition has it.
+//! Parses signing requests and computes their signing roots, following the remote signing API specification.
 
 use eth::containers::gloas::ExecutionPayloadEnvelope;
 use eth::{
@@ -12,24 +12,24 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use slashing::Signable;
 
-/// A request that follows the definition.
+/// A parsed signing request that conforms to the API specification.
 #[derive(Debug)]
 pub(super) struct Request {
-    /// Its type, as the API names it.
+    /// The request's type name in the API, such as `ATTESTATION`.
     pub(super) kind: &'static str,
     pub(super) signing_root: Root,
-    /// For the slashing protection.
+    /// The block or attestation data that slashing protection checks. `None` for messages that are not slashable.
     pub(super) slashable: Option<Signable>,
 }
 
-/// The fields that all types have.
+/// The fields common to all request types.
 #[derive(Deserialize)]
 struct Envelope {
     #[serde(rename = "type")]
     kind: String,
-    /// Needed but for registrations and requests to builders.
+    /// Required, except for validator registrations and builder requests.
     fork_info: Option<ForkInfo>,
-    /// Web3Signer knows both names.
+    /// The signing root that the client computed, if given. Web3Signer accepts both spellings of the field name.
     #[serde(rename = "signingRoot", alias = "signing_root")]
     signing_root: Option<Root>,
 }
@@ -40,7 +40,7 @@ struct ForkInfo {
     genesis_validators_root: Root,
 }
 
-/// What is signed, and in which domain.
+/// The root of the message to sign, and the inputs for its signing domain.
 struct Content {
     purpose: DomainType,
     epoch: Epoch,
@@ -48,7 +48,7 @@ struct Content {
     slashable: Option<Signable>,
 }
 
-/// Reads the content of one type.
+/// Parses the request body for one request type.
 type Reader = fn(&[u8], &Spec) -> Result<Content, String>;
 
 const TYPES: [(&str, Reader); 15] = [
@@ -70,8 +70,10 @@ const TYPES: [(&str, Reader); 15] = [
 ];
 
 impl Request {
+    /// Parses and validates a request body.
+    ///
     /// # Errors
-    /// The request's type as far as it is known, and what is wrong.
+    /// Returns the request type, or `UNKNOWN`, and a description of the problem.
     pub(super) fn read(body: &[u8], spec: &Spec) -> Result<Request, (&'static str, String)> {
         let envelope: Envelope = read(body).map_err(|why| ("UNKNOWN", why))?;
         let Some((kind, reader)) = TYPES.into_iter().find(|(kind, _)| *kind == envelope.kind) else {
@@ -111,7 +113,7 @@ fn harmless(purpose: DomainType, epoch: Epoch, root: Root) -> Result<Content, St
     Ok(Content { purpose, epoch, root, slashable: None })
 }
 
-/// `version` has to be the fork in force, in capitals.
+/// Checks that `version` is the upper-case name of the fork that is active at `epoch`.
 fn check_version(version: &str, epoch: Epoch, spec: &Spec) -> Result<Fork, String> {
     let fork = spec.fork_at(epoch);
     let expected = fork.name().to_uppercase();
@@ -259,7 +261,7 @@ fn registration(body: &[u8], _: &Spec) -> Result<Content, String> {
     harmless(DomainType::ApplicationBuilder, Epoch(0), registration.root())
 }
 
-/// What Gloas brings names its fork.
+/// A message with its fork name. All request types introduced by Gloas use this wrapper.
 #[derive(Deserialize)]
 struct OfFork<T> {
     version: String,

@@ -1,4 +1,4 @@
-//! Connections with TLS.
+//! A TLS listener for the mock remote signer.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,16 +11,16 @@ use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// Handshakes that are done and wait to be served.
+/// The maximum number of connections that have completed the handshake and are queued for the server.
 const WAITING: usize = 16;
 
-/// Connections whose handshake succeeded.
+/// An axum listener that yields the connections whose TLS handshake succeeded.
 pub(super) struct Accepted {
     address: SocketAddr,
     connections: mpsc::Receiver<(TlsStream<TcpStream>, SocketAddr)>,
 }
 
-/// Does the handshakes, each on its own, until the result is dropped.
+/// Accepts connections and runs each TLS handshake in its own task, until the returned listener is dropped.
 pub(super) fn accept(mut listener: TcpListener, address: SocketAddr, config: ServerConfig) -> Accepted {
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let (sender, connections) = mpsc::channel(WAITING);

@@ -8,21 +8,21 @@ use super::distance::Distance;
 use super::lines::Lines;
 use crate::Error;
 
-/// A node keeps this many addresses of a peer, and the configured ones come first. With a line's address in every place, it does not
-/// learn the address that the peer announces, which would lead around the line.
+/// The number of addresses that a node stores per peer, configured ones first. Filling all of them with the simulated link's address keeps
+/// the node from learning the peer's announced address, which would bypass the link.
 const ADDRESSES_PER_PEER: usize = 16;
 
-/// How the nodes reach others.
+/// The addresses through which each node reaches its beacon nodes, its relay and its peers.
 pub(super) struct Access {
-    /// By node, in the form of `--beacon-node-endpoints`.
+    /// Each node's value for `--beacon-node-endpoints`.
     pub(super) beacon_nodes: Vec<String>,
-    /// By node, in the form of `--p2p-relays`; empty without a relay.
+    /// Each node's value for `--p2p-relays`. Empty if there is no relay.
     pub(super) relays: Vec<String>,
     pub(super) lines: Option<Lines>,
 }
 
 impl Access {
-    /// There is a node for each list of beacon nodes.
+    /// Builds the addresses for a cluster. `beacon_nodes` has one list of URLs per node.
     pub(super) fn new(distance: &Distance, beacon_nodes: &[Vec<Url>], relay: Option<Url>) -> Access {
         let nodes = beacon_nodes.len();
         let joined = |urls: &Vec<Url>| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
@@ -31,7 +31,8 @@ impl Access {
         Access { beacon_nodes, relays, lines: distance.has_lines().then(|| Lines::new(distance, nodes)) }
     }
 
-    /// Leads each node to the relay over a line, if there are lines. The relay's URL would name its direct address.
+    /// Routes each node to the relay over a simulated link, if links are simulated. The relay's URL would give the nodes its direct
+    /// address.
     pub(super) fn lead_to_relay(&mut self, address: SocketAddr, identity: &str) -> Result<(), Error> {
         let Some(lines) = &self.lines else { return Ok(()) };
         for (node, relay) in self.relays.iter_mut().enumerate() {
@@ -41,7 +42,7 @@ impl Access {
         Ok(())
     }
 
-    /// The addresses at which a node reaches the others, in the form of `--p2p-peers`. `listening` is where each node listens.
+    /// Returns a node's value for `--p2p-peers`. `listening` holds each node's listen address.
     pub(super) fn peers(&self, node: usize, listening: &[SocketAddr]) -> Result<String, Error> {
         let mut peers = Vec::new();
         for (peer, address) in listening.iter().enumerate().filter(|(peer, _)| *peer != node) {

@@ -1,5 +1,5 @@
-//! Creates the cluster in a key ceremony, as operators do: each node takes part with its own key and the same
-//! definition.
+//! Creates the devnet's cluster through a key ceremony, as real operators do: each node participates with its own identity key and the
+//! shared definition.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,7 @@ pub(super) async fn run(
     Ok(store::cluster_files::load_lock(&path)?)
 }
 
-/// Writes each operator's key and the definition.
+/// Writes an identity key and the cluster definition into each operator's directory.
 fn prepare(places: &[PathBuf], cluster_options: &cluster::Options, validators: usize) -> Result<(), Error> {
     let mut randomness =
         |bytes: &mut [u8]| getrandom::fill(bytes).expect("the operating system has randomness");
@@ -56,7 +56,7 @@ fn prepare(places: &[PathBuf], cluster_options: &cluster::Options, validators: u
     Ok(())
 }
 
-/// The flags with the addresses of a node and its peers in a ceremony.
+/// Returns the `--p2p-tcp-address` and `--p2p-peers` flags for one node in a ceremony.
 pub(super) fn peers(addresses: &[SocketAddr], node: usize) -> [String; 2] {
     let others = addresses.iter().enumerate().filter(|(peer, _)| *peer != node);
     let others: Vec<String> = others.map(|(peer, address)| format!("{peer}={address}")).collect();
@@ -72,7 +72,7 @@ fn testnet(network: &Network) -> [String; 4] {
     ]
 }
 
-/// Runs a node's command of a ceremony to its end.
+/// Runs one node's ceremony command to completion.
 pub(super) async fn finish(node: usize, program: &Path, mut command: Command) -> Result<(), Error> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
     let ended = command.output().await.map_err(|why| Error::Spawn { program: program.to_owned(), why })?;

@@ -1,26 +1,26 @@
-//! Durations of consensus, from the nodes' metrics.
+//! Collects consensus durations from the nodes' Prometheus metrics.
 
 use std::collections::BTreeMap;
 
 const METRIC: &str = "core_consensus_duration_seconds_bucket";
 
-/// Decisions of some nodes by duty: how many took at most this long, by upper bound in milliseconds. The last bound is
-/// infinite.
+/// A cumulative histogram of consensus durations per duty type, summed over several nodes. Buckets are keyed by their upper bound in
+/// milliseconds, and the last is unbounded.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Decisions {
     by_duty: BTreeMap<String, BTreeMap<u64, u64>>,
 }
 
-/// No upper bound.
+/// The key of the histogram's `+Inf` bucket.
 const UNBOUNDED_MS: u64 = u64::MAX;
 
 impl Decisions {
-    /// The types of duty with decisions.
+    /// Returns the duty types that have recorded consensus durations.
     pub(crate) fn duties(&self) -> impl Iterator<Item = &str> {
         self.by_duty.keys().map(String::as_str)
     }
 
-    /// A percentile of the durations: the bound of its bucket, milliseconds.
+    /// Returns a percentile of a duty type's consensus durations, as the upper bound of its bucket in milliseconds.
     pub(crate) fn percentile_ms(&self, duty: &str, percent: u64) -> Option<u64> {
         let buckets = self.by_duty.get(duty)?;
         let count = buckets.get(&UNBOUNDED_MS).copied().filter(|count| *count > 0)?;
@@ -28,7 +28,7 @@ impl Decisions {
         buckets.iter().find(|(_, below)| **below >= rank).map(|(bound, _)| *bound)
     }
 
-    /// Adds the metrics of a node.
+    /// Adds the histogram from one node's metrics text.
     pub(super) fn add(&mut self, metrics: &str) {
         for (duty, bound_ms, count) in metrics.lines().filter_map(bucket) {
             *self.by_duty.entry(duty).or_default().entry(bound_ms).or_default() += count;
@@ -36,7 +36,7 @@ impl Decisions {
     }
 }
 
-/// The duty, the bound and the count of a line of the metric.
+/// Parses one line of the histogram metric into the duty type, the upper bound in milliseconds and the count.
 fn bucket(line: &str) -> Option<(String, u64, u64)> {
     let (labels, value) = line.strip_prefix(METRIC)?.strip_prefix('{')?.split_once("} ")?;
     let label = |name: &str| {

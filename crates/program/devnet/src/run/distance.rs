@@ -1,4 +1,4 @@
-//! The distance between the nodes, and between their beacon nodes and the chain.
+//! Options that simulate a geographically distributed cluster: network latency and bandwidth, and slow or faulty beacon nodes.
 
 use std::ops::Range;
 use std::str::FromStr;
@@ -10,68 +10,69 @@ use mockchain::{BeaconNode, BuildFault, Fault};
 use super::endpoints::{BeaconFault, ENDPOINTS_AT_MOST};
 use crate::Error;
 
-/// The longest round trip. Nodes give up connections that take much longer to set up.
+/// The maximum simulated round-trip time. Nodes abandon connections that take much longer to establish.
 const ROUND_TRIP_MS_AT_MOST: u32 = 2000;
 const UPLINK_MBIT_AT_MOST: u32 = 10_000;
 const NODES_AT_MOST: usize = 13;
 
-/// What sets nodes in different homes apart from nodes on one machine. The default has nothing of it.
+/// The network and beacon node conditions to simulate, so that nodes on one machine behave like nodes in different homes. The default
+/// simulates nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Distance {
-    /// The round trip between two nodes.
+    /// The round-trip time between any two nodes.
     pub round_trip_ms: Option<u32>,
-    /// Each node's uplink in Mbit/s, which all its connections to peers share.
+    /// Each node's upload bandwidth in Mbit/s, shared by all its peer connections.
     pub uplink_mbit: Option<u32>,
-    /// A node with a worse line.
+    /// One node with a slower network link than the others.
     pub slow_node: Option<SlowNode>,
-    /// Each beacon node sees each block later by a random time of up to this.
+    /// The maximum random delay before each beacon node sees each block.
     pub head_spread_ms: Option<u32>,
-    /// The seed of those times.
+    /// The seed for the random delays of `head_spread_ms`.
     pub seed: u64,
-    /// No beacon node sees a block earlier in its slot than this.
+    /// The earliest time into a slot at which a beacon node sees the slot's block.
     pub block_at_ms: Option<u32>,
     /// The time that a beacon node takes to build a block.
     pub build_ms: Option<u32>,
-    /// Nodes whose beacon nodes fail at building.
+    /// The nodes whose beacon nodes fail to build blocks properly.
     pub bad_blocks: Vec<BadBlocks>,
-    /// The beacon nodes at each node, if not one.
+    /// The number of beacon nodes per node. Defaults to one.
     pub beacon_nodes: Option<u8>,
-    /// Faults of single beacon nodes.
+    /// Faults to inject into individual beacon nodes.
     pub beacon_faults: Vec<BeaconFault>,
 }
 
-/// A node with a line of its own.
+/// A node whose simulated network link has its own latency and bandwidth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlowNode {
-    /// The node, from 0.
+    /// The node's zero-based index.
     pub node: usize,
-    /// Its round trip to each other node.
+    /// The round-trip time between this node and each other node.
     pub round_trip_ms: u32,
-    /// Its uplink in Mbit/s.
+    /// The node's upload bandwidth in Mbit/s.
     pub uplink_mbit: u32,
 }
 
-/// A node whose beacon node fails at building.
+/// A block-building fault to inject into one node's beacon nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadBlocks {
-    /// The node, from 0.
+    /// The node's zero-based index.
     pub node: usize,
-    /// How it fails.
+    /// How block building fails.
     pub fault: BuildFault,
 }
 
 impl Distance {
-    /// Whether any of it is asked for.
+    /// Returns true if any option differs from the default.
     pub(super) fn is_given(&self) -> bool {
         *self != Distance::default()
     }
 
-    /// Whether the nodes are connected by simulated lines.
+    /// Returns true if the nodes are connected by simulated network links.
     pub(super) fn has_lines(&self) -> bool {
         self.round_trip_ms.is_some() || self.uplink_mbit.is_some() || self.slow_node.is_some()
     }
 
-    /// Whether it asks for something that only the embedded chain can do.
+    /// Returns true if any option changes beacon node behaviour, which is only possible on the embedded chain.
     pub(super) fn changes_beacon_nodes(&self) -> bool {
         self.head_spread_ms.or(self.block_at_ms).or(self.build_ms).is_some()
             || !self.bad_blocks.is_empty()
@@ -79,17 +80,17 @@ impl Distance {
             || !self.beacon_faults.is_empty()
     }
 
-    /// The nodes that it names.
+    /// Returns the node indices that `slow_node` and `bad_blocks` refer to.
     pub(super) fn named_nodes(&self) -> impl Iterator<Item = usize> {
         self.slow_node.iter().map(|slow| slow.node).chain(self.bad_blocks.iter().map(|bad| bad.node))
     }
 
-    /// The longest round trip between two nodes.
+    /// Returns the longest round-trip time between any two nodes.
     pub(super) fn longest_round_trip_ms(&self) -> u32 {
         self.slow_node.map(|slow| slow.round_trip_ms).max(self.round_trip_ms).unwrap_or(0)
     }
 
-    /// A node's share of the way to a peer: a message takes the sender's share and the receiver's.
+    /// Returns a node's share of the one-way latency. A message is delayed by the sender's share plus the receiver's.
     pub(super) fn delay(&self, node: usize) -> Duration {
         let usual = Duration::from_millis(self.round_trip_ms.unwrap_or(0).into()) / 4;
         match self.slow_node.filter(|slow| slow.node == node) {
@@ -98,17 +99,17 @@ impl Distance {
         }
     }
 
-    /// A node's uplink in Mbit/s; none if it has no limit.
+    /// Returns a node's upload bandwidth in Mbit/s, or `None` if it is unlimited.
     pub(super) fn uplink(&self, node: usize) -> Option<u32> {
         self.slow_node.filter(|slow| slow.node == node).map(|slow| slow.uplink_mbit).or(self.uplink_mbit)
     }
 
-    /// The number of beacon nodes at each node.
+    /// Returns the number of beacon nodes per node.
     pub(super) fn endpoints(&self) -> usize {
         self.beacon_nodes.map_or(1, usize::from)
     }
 
-    /// A beacon node of a node, without its faults.
+    /// Returns the configuration for one of a node's beacon nodes, excluding faults.
     pub(super) fn beacon_node(&self, node: usize, endpoint: usize) -> BeaconNode {
         BeaconNode {
             number: u8::try_from(1 + node + endpoint * NODES_AT_MOST).expect("nodes and endpoints are few"),
@@ -120,7 +121,7 @@ impl Distance {
         }
     }
 
-    /// The faults of a node's beacon node, with their slots.
+    /// Returns the faults for one of a node's beacon nodes, each with the slots in which it is active.
     pub(super) fn faults(&self, node: usize, endpoint: usize) -> Vec<(Fault, Range<Slot>)> {
         let bad = self.bad_blocks.iter().filter(|bad| bad.node == node);
         let named = self.beacon_faults.iter().filter(|named| named.at.contains(node, endpoint));
@@ -129,7 +130,7 @@ impl Distance {
             .collect()
     }
 
-    /// Refuses values that make no line, or no chain with slots of that duration.
+    /// Rejects values that are out of range or contradictory, and block delays that do not fit in a slot of `slot_ms`.
     pub(super) fn check(&self, slot_ms: u64) -> Result<(), Error> {
         let refuse = |why: String| Err(Error::Options(why));
         if let Some(count) = self.beacon_nodes.filter(|count| !(1..=ENDPOINTS_AT_MOST).contains(count)) {
@@ -171,7 +172,7 @@ impl Distance {
     }
 }
 
-/// `NODE=MS,MBIT`.
+/// Parses `NODE=MS,MBIT`.
 impl FromStr for SlowNode {
     type Err = String;
 
@@ -191,7 +192,7 @@ impl FromStr for SlowNode {
     }
 }
 
-/// `NODE=FAULT`.
+/// Parses `NODE=FAULT`.
 impl FromStr for BadBlocks {
     type Err = String;
 

@@ -1,4 +1,4 @@
-//! Observes a run on the embedded chain.
+//! Starts the embedded chain for a devnet run, and records which duties the cluster completed on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -21,21 +21,22 @@ use super::timing::Moments;
 use super::{Foreign, Options, selected};
 use crate::{Error, pace};
 
-/// Slots until the duties of a slot count: an aggregate may miss one block, but not two.
+/// The number of slots to wait before tallying a slot's duties. An aggregate may miss one block, but not two.
 pub(super) const LAG: u64 = 2;
-/// Seconds from the start of the nodes to genesis on the reference machine, plus half a second for each node.
+/// The base time between starting the nodes and genesis, on the reference machine. Half a second per node is added.
 const HEADSTART_SECONDS: u64 = 8;
-/// Further seconds for nodes that first have to find each other through a relay, and for nodes of other programs.
+/// Extra time before genesis if the nodes must find each other through a relay, or if some run another client.
 const HEADSTART_DISCOVERY_SECONDS: u64 = 22;
-/// Further seconds if a beacon node is faulty before the nodes start. A first start waits four seconds for the first beacon node's
-/// chain, and two more until it counts that beacon node as down.
+/// Extra time before genesis if a beacon node is faulty from the start. On its first start, a node waits four seconds for the first beacon
+/// node's chain configuration, and two more before it treats that beacon node as down.
 const HEADSTART_PAST_FAULT_SECONDS: u64 = 12;
-/// Round trips that nodes need at their start to connect and to ask each other about their ledgers, with a reserve.
+/// The number of network round trips to allow at startup, with a margin, for the nodes to connect and query each other's ledgers.
 const HEADSTART_ROUND_TRIPS: u64 = 30;
-/// For so many validators the nodes get another second. They all decrypt their keystores at once, and the chain then answers too late.
+/// Genesis is delayed by one second per this many validators. All nodes decrypt their keystores at once, which makes the chain respond too
+/// slowly.
 const VALIDATORS_A_SECOND: u64 = 400;
 
-/// The chain, with expected duties that the chain itself does not know.
+/// The embedded chain of a devnet run, plus the expected duties that the chain cannot derive itself.
 pub(super) struct Embedded {
     chain: Chain,
     /// The beacon nodes of each node.
@@ -44,7 +45,7 @@ pub(super) struct Embedded {
     spec: Spec,
     keys: Vec<GroupKey>,
     secrets: Arc<Vec<SecretKey>>,
-    /// Whether registrations with builders are expected.
+    /// Whether builder registrations are expected.
     builder: bool,
     /// The slot whose block the scenario's reorg drops.
     left_behind: Option<Slot>,
@@ -57,11 +58,11 @@ pub(super) struct Embedded {
 #[derive(Clone, Debug)]
 pub(crate) struct ChainChecks {
     pub(crate) counts: Counts,
-    /// The latest refusals.
+    /// The chain's most recent rejections of invalid messages.
     pub(crate) rejections: Vec<String>,
 }
 
-/// Seconds that the nodes get from their start until genesis.
+/// Returns the time to allow between starting the nodes and genesis, in seconds.
 async fn headstart_seconds(options: &Options, validators: usize) -> u64 {
     let computing =
         HEADSTART_SECONDS + u64::from(options.nodes) / 2 + validators as u64 / VALIDATORS_A_SECOND;
@@ -82,10 +83,10 @@ async fn headstart_seconds(options: &Options, validators: usize) -> u64 {
 }
 
 impl Embedded {
-    /// Starts the chain early enough for the nodes to be ready at genesis. It includes only aggregated votes.
+    /// Starts the chain, with genesis far enough ahead for the nodes to be ready. Its blocks include only aggregated attestations.
     ///
-    /// `making` is the time to create the files. With many validators or a slow machine, the nodes need about as long
-    /// to verify them and to find the first duties.
+    /// `making` is how long it took to create the cluster's files. With many validators or a slow machine, the nodes need about as long
+    /// again to verify them and fetch their first duties.
     pub(super) async fn start(options: &Options, files: &Files, making: Duration) -> Result<Embedded, Error> {
         let keys = files.group_keys().to_vec();
         let headstart = headstart_seconds(options, keys.len()).await;
@@ -178,12 +179,12 @@ impl Embedded {
         self.exits.entry(slot).or_default().push(validator);
     }
 
-    /// Forgets the requests of the nodes' start, which belong to no slot.
+    /// Resets the beacon nodes' request counters, so that startup requests are not attributed to a slot.
     pub(super) fn begin_load(&self) {
         self.beacon_nodes.iter().flatten().for_each(|endpoint| drop(endpoint.take_requests()));
     }
 
-    /// Adds the requests and the block of the slot that has just ended.
+    /// Adds the slot that just ended to the load statistics: each beacon node's requests, and which one built the block.
     pub(super) fn add_load(&mut self, slot: Slot) {
         let built_by = self.chain.slot(slot).built_by;
         self.load.slots += 1;
@@ -197,7 +198,7 @@ impl Embedded {
         }
     }
 
-    /// Computes the contributors of the slot. Large committees take a while, so it runs in a worker thread.
+    /// Computes the slot's sync committee aggregators. This is slow for large committees, so it runs on a blocking thread.
     pub(super) async fn find_contributors(&mut self, slot: Slot) {
         if !self.has_sync_duties {
             return;
@@ -213,8 +214,8 @@ impl Embedded {
         }
     }
 
-    /// The duties of a slot from the message log. A block that the reorg drops counts against neither its proposer nor
-    /// its voters.
+    /// Builds a slot's duty record from the chain's message log. A block that the reorg drops is not held against its proposer or its
+    /// attesters.
     pub(super) fn record(&self, slot: Slot) -> Record {
         let outcome = self.chain.slot(slot);
         let mut due = Vec::new();
@@ -252,7 +253,7 @@ impl Embedded {
         }
     }
 
-    /// The block, the attestations and their aggregates.
+    /// Adds the slot's proposal, attestation and aggregation duties to `due`.
     fn add_votes(&self, slot: Slot, outcome: &SlotOutcome, due: &mut Vec<Due>) {
         due.push(Due {
             kind: DutyKind::Proposer,
@@ -280,8 +281,8 @@ impl Embedded {
         }));
     }
 
-    /// The proposer's preferences and what it shows to builders, the payload and the votes on it, since Gloas. A builder's payload is no
-    /// duty.
+    /// Adds the slot's Gloas duties to `due`: proposer preferences, builder requests, the payload and payload attestations. A payload from
+    /// a builder is not the cluster's duty.
     fn add_payload(&self, slot: Slot, outcome: &SlotOutcome, due: &mut Vec<Due>) {
         if self.spec.fork_at(self.spec.epoch_of(slot)) < Fork::Gloas {
             return;
@@ -322,12 +323,12 @@ impl Embedded {
         }));
     }
 
-    /// Whether the block of the slot stays on the chain.
+    /// Returns true unless the scenario's reorg drops this slot's block.
     fn is_kept(&self, slot: Slot) -> bool {
         self.left_behind != Some(slot)
     }
 
-    /// The sync committee's messages and contributions.
+    /// Adds the slot's sync committee messages and contributions to `due`.
     fn add_sync(&self, slot: Slot, outcome: &SlotOutcome, due: &mut Vec<Due>) {
         let begin_ns = Some(head_or(outcome, self.spec.sync_message_due_ns(slot)));
         due.extend(outcome.sync_members.iter().map(|member| Due {
@@ -353,7 +354,7 @@ impl Embedded {
         }
     }
 
-    /// The registrations of an epoch belong to its first slot.
+    /// Adds the epoch's builder registrations to `due`, if `slot` is the epoch's first slot.
     fn add_registrations(&self, slot: Slot, due: &mut Vec<Due>) {
         let epoch = self.spec.epoch_of(slot);
         // Since Gloas builders read preferences instead.
@@ -394,7 +395,8 @@ impl Embedded {
         }
     }
 
-    /// A subcommittee without a selected aggregator does not count.
+    /// Returns the fraction of the slot's sync committee bits that were included. Subcommittees without a selected aggregator are not
+    /// counted.
     fn sync_bits(&self, slot: Slot, outcome: &SlotOutcome) -> Option<Fraction> {
         let size = self.spec.preset.sync_subcommittee_size();
         let contributors = self.contributors.get(&slot).filter(|_| self.is_kept(slot))?;
@@ -408,7 +410,7 @@ fn block(proposal: &Proposed) -> BlockRecord {
     BlockRecord { blinded, blobs, fees_right: fee_recipient == FEE_RECIPIENT }
 }
 
-/// Votes begin when the block arrives, at the latest when they are due.
+/// Returns when an attestation or sync message duty starts: when the block is imported, or at `due_ns` if that is earlier.
 fn head_or(outcome: &SlotOutcome, due_ns: i64) -> i64 {
     outcome.proposal.map_or(due_ns, |proposal| proposal.imported_ns.min(due_ns))
 }

@@ -1,4 +1,4 @@
-//! The beacon nodes at each node: which of them have a fault, and which clients they claim to run.
+//! Options for each node's mock beacon nodes: which of them have a fault, and which clients they claim to run.
 
 use std::ops::Range;
 use std::str::FromStr;
@@ -6,28 +6,28 @@ use std::str::FromStr;
 use eth::Slot;
 use mockchain::{Clients, Fault};
 
-/// Beacon nodes at a node at most.
+/// The maximum number of beacon nodes per node.
 pub(super) const ENDPOINTS_AT_MOST: u8 = 8;
 
-/// Some beacon nodes of some nodes, both counted from 0. `None` stands for all.
+/// Selects beacon nodes by node index and endpoint index, both zero-based. `None` selects all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selection {
     pub(super) nodes: Option<Vec<usize>>,
     pub(super) endpoints: Option<Vec<usize>>,
 }
 
-/// A fault of some beacon nodes.
+/// A fault to inject into selected beacon nodes for a range of slots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BeaconFault {
     pub(super) at: Selection,
     pub(super) fault: Fault,
-    /// Its first slot; none if it is there before the nodes start.
+    /// The fault's first slot, or `None` if it is active before the nodes start.
     pub(super) from: Option<Slot>,
-    /// Its last slot; none if it stays.
+    /// The fault's last slot, or `None` if it never ends.
     pub(super) until: Option<Slot>,
 }
 
-/// The clients of some beacon nodes.
+/// The consensus and execution clients that selected beacon nodes claim to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedClients {
     pub(super) at: Selection,
@@ -40,7 +40,7 @@ impl Selection {
         has(&self.nodes, node) && has(&self.endpoints, endpoint)
     }
 
-    /// Reads `NODES[/ENDPOINTS]=`, and returns the rest too.
+    /// Parses the prefix `NODES[/ENDPOINTS]=`, and returns it with the remaining text.
     fn read(text: &str) -> Option<(Selection, &str)> {
         let list = |text: &str| match text {
             "all" => Some(None),
@@ -58,7 +58,7 @@ impl BeaconFault {
     }
 }
 
-/// `NODES[/ENDPOINTS]=FAULT[@FROM[-UNTIL]]`.
+/// Parses `NODES[/ENDPOINTS]=FAULT[@FROM[-UNTIL]]`.
 impl FromStr for BeaconFault {
     type Err = String;
 
@@ -81,7 +81,7 @@ impl FromStr for BeaconFault {
     }
 }
 
-/// `NODES[/ENDPOINTS]=CONSENSUS[+EXECUTION]`.
+/// Parses `NODES[/ENDPOINTS]=CONSENSUS[+EXECUTION]`.
 impl FromStr for NamedClients {
     type Err = String;
 

@@ -1,4 +1,4 @@
-//! The cluster's files.
+//! Creates the keys and node directories for a devnet cluster.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,16 +23,16 @@ use crate::Error;
 pub const FEE_RECIPIENT: Address = Address([0xFE; 20]);
 pub(super) const WITHDRAWAL: Address = Address([0xDD; 20]);
 
-/// The cluster's directory, and its whole keys.
+/// A devnet cluster's directory, with the validators' full secret keys and each node's key shares.
 pub struct Files {
     directory: PathBuf,
     group_keys: Vec<GroupKey>,
     /// The threshold, which in a devnet is the quorum.
     pub(super) quorum: usize,
-    /// The validators' whole keys. Only a devnet has them.
+    /// The validators' full secret keys, which exist only in a devnet.
     secrets: Arc<Vec<SecretKey>>,
     shares: Mutex<Vec<Vec<SecretKey>>>,
-    /// Removed when dropped.
+    /// The temporary directory, if one is used. It is removed on drop.
     _temporary: Option<TempDir>,
 }
 
@@ -44,7 +44,7 @@ pub async fn create_embedded(options: &Options) -> Result<Files, Error> {
     create(options, ChainConfig::genesis_fork_version(options.preset)).await
 }
 
-/// Creates the files of a cluster, with interop keys or in a ceremony. It takes seconds, so it runs in a worker thread.
+/// Creates a cluster's files, from interop keys or through a key ceremony. This takes seconds, so it runs on a blocking thread.
 pub(crate) async fn create(options: &Options, fork_version: Version) -> Result<Files, Error> {
     let (directory, temporary) = directory(options)?;
     if options.ceremony {
@@ -70,8 +70,8 @@ impl Files {
         self.directory.join(format!("node{node}"))
     }
 
-    /// Stores the chain's constants for each node, if the chain borrows the fork version of a public network. Nodes would
-    /// otherwise hold it against the built-in constants of that network.
+    /// Writes the chain's constants into each node's directory if the chain reuses a public network's fork version. Otherwise the nodes
+    /// would check the chain against that network's built-in constants.
     pub(crate) fn describe_chain(&self, options: &Options, spec: &Spec) -> Result<(), Error> {
         let public = chain_file::built_in(spec.genesis.genesis_fork_version);
         if options.beacon_node.is_some() || public.is_none() {
@@ -84,23 +84,23 @@ impl Files {
         Ok(())
     }
 
-    /// The validators' whole keys, in their order.
+    /// Returns the validators' full secret keys, in validator order.
     pub fn secrets(&self) -> Arc<Vec<SecretKey>> {
         Arc::clone(&self.secrets)
     }
 
-    /// The validators, in their order on the chain.
+    /// Returns the validators' group keys, in their order on the chain.
     pub fn group_keys(&self) -> &[GroupKey] {
         &self.group_keys
     }
 
-    /// The key shares by node. A second call returns none.
+    /// Takes each node's key shares. A second call returns an empty list.
     pub fn take_shares(&self) -> Vec<Vec<SecretKey>> {
         std::mem::take(&mut self.shares.lock())
     }
 }
 
-/// The options of the cluster.
+/// Builds the options for creating the devnet's cluster.
 fn cluster_options(options: &Options, fork_version: Version) -> cluster::Options {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let network = Network {
@@ -141,7 +141,7 @@ fn write(
     })
 }
 
-/// Reads the files of a ceremony. It recovers the whole keys from all shares, since the report needs them to find the
+/// Loads the files that a ceremony wrote. Recovers the full secret keys from the shares, because the report needs them to determine the
 /// sync committee aggregators.
 pub(super) fn gather(directory: PathBuf, temporary: Option<TempDir>, lock: &Lock) -> Result<Files, Error> {
     let nodes = 0..lock.definition.operators.len();
@@ -173,7 +173,7 @@ fn directory(options: &Options) -> Result<(PathBuf, Option<TempDir>), Error> {
     Ok((temporary.path().join("cluster"), Some(temporary)))
 }
 
-/// Writes the cluster with insecure passwords: its keys have no value.
+/// Writes the cluster's directories with insecure keystores, since devnet keys have no value.
 fn write_cluster(directory: &Path, cluster: &NewCluster) -> Result<(), Error> {
     let history = directory::empty_history();
     let writing = WriteOptions {

@@ -1,39 +1,39 @@
-//! Other programs that run nodes of the cluster: other clients, or other builds of this one.
+//! Support for running some devnet nodes with another program: a different client, or a different build of Phalanx.
 
 use std::str::FromStr;
 
-/// A program that runs nodes of the cluster.
+/// An external program that runs some of the devnet's nodes, such as Charon or another Phalanx build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Foreign {
-    /// The nodes that it runs, from 0.
+    /// The zero-based indices of the nodes that this program runs.
     pub nodes: Vec<usize>,
-    /// The program and its arguments. A [`PLACEHOLDERS`] name in braces stands for the node's own value.
+    /// The program and its arguments. Each [`PLACEHOLDERS`] name in braces is replaced with the node's value.
     pub command: Vec<String>,
 }
 
-/// The names of the values that a command may contain, each in braces.
+/// The placeholders that an external program's command may contain, each written in braces.
 pub const PLACEHOLDERS: [&str; 8] =
     ["node", "dir", "beacon-node", "validator-api", "monitoring", "p2p", "peers", "relay"];
 
-/// An argument that stands for all arguments that this program would get. It is for other builds of this program.
+/// A placeholder that expands to all the arguments that the devnet would pass to `phalanx`. Used for other Phalanx builds.
 const RUN: &str = "{run}";
 
-/// What stands for the placeholders of one node, in the order of [`PLACEHOLDERS`].
+/// One node's placeholder values, in the order of [`PLACEHOLDERS`].
 pub(super) type Values = [String; PLACEHOLDERS.len()];
 
 impl Foreign {
-    /// Whether the command needs a value.
+    /// Returns true if the command contains this placeholder.
     pub(super) fn uses(&self, placeholder: &str) -> bool {
         let written = format!("{{{placeholder}}}");
         self.command.iter().any(|part| part.contains(&written))
     }
 
-    /// Whether it is a build of this program that gets the same arguments.
+    /// Returns true if the command contains `{run}`, which marks it as another Phalanx build.
     pub(super) fn is_phalanx(&self) -> bool {
         self.command.iter().any(|part| part == RUN)
     }
 
-    /// The program and its arguments for one node. `run` has the arguments of this program.
+    /// Returns the program and its arguments for one node, with the placeholders expanded. `run` is the expansion of `{run}`.
     pub(super) fn filled(&self, values: &Values, run: &[String]) -> (String, Vec<String>) {
         let fill = |part: &String| {
             let named = PLACEHOLDERS.iter().zip(values);
@@ -45,8 +45,8 @@ impl Foreign {
     }
 }
 
-/// `NODES=COMMAND`, such as `2,3=/opt/other/client run --lock-file {dir}/cluster-lock.json`. Spaces separate the
-/// arguments; there are no quotes.
+/// Parses `NODES=COMMAND`, such as `2,3=/opt/other/client run --lock-file {dir}/cluster-lock.json`. Arguments are split at spaces, and
+/// quoting is not supported.
 impl FromStr for Foreign {
     type Err = String;
 

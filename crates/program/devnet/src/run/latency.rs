@@ -1,18 +1,18 @@
-//! Durations and their percentiles.
+//! A latency histogram with percentiles, for the devnet's report.
 
-/// Longer durations count as this, milliseconds.
+/// The histogram's upper limit in milliseconds. Longer durations are clamped to it.
 const LONGEST_MS: usize = 60_000;
 
 /// A histogram of durations, exact to the millisecond.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Latencies {
-    /// The number of durations by millisecond.
+    /// The sample count for each duration, indexed by milliseconds.
     by_ms: Vec<u32>,
     count: u64,
 }
 
 impl Latencies {
-    /// Adds a duration, nanoseconds. Negative ones count as zero.
+    /// Records a duration given in nanoseconds. Negative durations are recorded as zero.
     pub fn add_ns(&mut self, duration_ns: i64) {
         let ms = usize::try_from(duration_ns / 1_000_000).unwrap_or(0).min(LONGEST_MS);
         if self.by_ms.len() <= ms {
@@ -22,12 +22,12 @@ impl Latencies {
         self.count += 1;
     }
 
-    /// The median and the 99th percentile, milliseconds.
+    /// Returns the median and the 99th percentile in milliseconds.
     pub(super) fn median_and_p99_ms(&self) -> Option<(u64, u64)> {
         self.percentile_ms(50).zip(self.percentile_ms(99))
     }
 
-    /// A percentile of the durations, milliseconds.
+    /// Returns a percentile in milliseconds, or `None` if the histogram is empty.
     pub fn percentile_ms(&self, percent: u64) -> Option<u64> {
         if self.count == 0 {
             return None;

@@ -1,11 +1,11 @@
-//! Simulated lines: TCP proxies that delay what a node sends, and hold it to the node's uplink. Loss, slow start and the headers of
-//! packets are not simulated.
+//! Simulated network links: TCP proxies that delay a node's traffic and limit it to the node's upload bandwidth. Packet loss, slow start
+//! and packet headers are not simulated.
 //!
 //! ```text
 //!   node ─► socket buffer ─► reading thread ─► uplink, shared ─► delay ─► writing thread ─► peer or relay
 //! ```
 //!
-//! The bytes are carried by threads that sleep. The timers of the runtime have only milliseconds, and its workers are busy with blocks.
+//! Dedicated threads forward the bytes, because tokio's timers only have millisecond resolution and its workers are busy with blocks.
 
 mod uplink;
 
@@ -23,26 +23,27 @@ use self::uplink::Uplink;
 use super::distance::Distance;
 use crate::Error;
 
-/// The receive buffer of a proxy's socket. With the system's own size, megabytes would seem to be sent at once.
+/// The receive buffer size of a proxy socket. With the system default, a node would appear to send megabytes instantly.
 const SOCKET_BYTES: u32 = 128 << 10;
-/// The turns that are on their way in one direction of a connection at most: more than the longest delay holds.
+/// The maximum number of chunks in flight in one direction of a connection. This is more than the longest delay requires.
 const TURNS_ON_THE_WAY: usize = 1024;
-/// Proxies connect from this address of loopback. A node that tries the address from which peers see it then finds nobody there.
+/// The loopback address that proxies connect from. A node that dials the address it observes for a peer then finds nothing listening there.
 const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
-/// The pause after a failure to accept, such as for lack of file descriptors.
+/// The delay before retrying a failed `accept`, for example when file descriptors run out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The lines of all nodes. They take no more connections once this is dropped, and a connection ends with one of its programs.
+/// The simulated network links of all nodes. Dropping this stops accepting connections. An open connection lasts until one of its two
+/// programs exits.
 pub(super) struct Lines {
     ends: Vec<Arc<End>>,
-    /// The addresses that only lines may connect to.
+    /// The real listen addresses behind the links. Only the proxies should connect to them.
     targets: Mutex<Vec<SocketAddr>>,
     proxies: Mutex<JoinSet<()>>,
 }
 
-/// One end of all lines of a node.
+/// One node's end of the simulated links, shared by all its connections.
 struct End {
-    /// Its share of the delay.
+    /// This node's share of the one-way delay.
     delay: Duration,
     uplink: Mutex<Uplink>,
     sent: AtomicU64,
@@ -64,8 +65,8 @@ impl Lines {
         Lines { ends, targets: Mutex::default(), proxies: Mutex::default() }
     }
 
-    /// Opens a line from a node to `target`, where a peer listens, or without one a relay halfway between the nodes. Returns the
-    /// address for the node to dial.
+    /// Opens a simulated link from `node` to `target`, and returns the address for the node to dial. `target` is where `peer` listens, or,
+    /// if `peer` is `None`, a relay halfway between the nodes.
     pub(super) fn open(
         &self,
         node: usize,
@@ -90,13 +91,14 @@ impl Lines {
         self.ends.iter().map(|end| end.sent.load(Ordering::Relaxed)).collect()
     }
 
-    /// An address behind the lines to which a program has connected directly. Only Linux tells.
+    /// Returns an address that a program has connected to directly, bypassing the simulated links. Only works on Linux.
     pub(super) fn bypassed(&self) -> Option<SocketAddr> {
         bypassed(&std::fs::read_to_string("/proc/net/tcp").ok()?, &self.targets.lock())
     }
 }
 
-/// Each row of the system's table has a number, the local and the remote address, and the state, which is 01 for a connection.
+/// Searches `/proc/net/tcp` for a connection to one of `targets` that is not from a proxy. Each row has a number, the local address, the
+/// remote address and the state (01 is established).
 fn bypassed(table: &str, targets: &[SocketAddr]) -> Option<SocketAddr> {
     let address = |text: &str| {
         let (ip, port) = text.split_once(':')?;
@@ -146,7 +148,7 @@ async fn join(
     carry(dialled, dialler, Arc::clone(far), delay)
 }
 
-/// Carries one direction of a connection until it ends.
+/// Spawns the threads that forward one direction of a connection until it closes.
 fn carry(from: Arc<TcpStream>, to: Arc<TcpStream>, sender: Arc<End>, delay: Duration) -> io::Result<()> {
     let (sent, on_the_way) = mpsc::sync_channel::<(Instant, Vec<u8>)>(TURNS_ON_THE_WAY);
     let thread = || std::thread::Builder::new().name("line".to_owned());

@@ -1,30 +1,30 @@
-//! What the nodes asked of each of their beacon nodes, and whose blocks they took.
+//! Beacon node load statistics for the report: how many requests each beacon node received, and how many published blocks it built.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::{Map, Value, json};
 
-/// The use of all beacon nodes in the slots of a run. `Display` prints lines of the report.
+/// The load on all beacon nodes during a run. `Display` prints it as lines of the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Load {
-    /// The slots in which requests were counted.
+    /// The number of slots over which requests were counted.
     pub(super) slots: u64,
-    /// By node and endpoint.
+    /// The load on each beacon node, indexed by node and then by endpoint.
     pub(super) endpoints: Vec<Vec<EndpointLoad>>,
 }
 
-/// The use of one beacon node.
+/// The load on one beacon node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct EndpointLoad {
-    /// By method and route.
+    /// Request counts, keyed by HTTP method and route.
     pub(super) requests: BTreeMap<String, u64>,
-    /// The published blocks that it built.
+    /// The number of published blocks that this beacon node built.
     pub(super) blocks: u64,
 }
 
 impl Load {
-    /// A list for each node, with an entry for each of its beacon nodes.
+    /// Returns the load as JSON: one array per node, with one entry per beacon node.
     pub(super) fn to_json(&self) -> Value {
         let describe = |endpoint: &EndpointLoad| {
             let routes =
@@ -38,7 +38,7 @@ impl Load {
         self.endpoints.iter().map(|of_node| of_node.iter().map(describe).collect::<Value>()).collect()
     }
 
-    /// To two decimal places.
+    /// Converts a total into an average per slot, rounded to two decimal places.
     fn per_slot(&self, count: u64) -> f64 {
         (count as f64 * 100.0 / self.slots.max(1) as f64).round() / 100.0
     }

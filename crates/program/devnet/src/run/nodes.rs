@@ -1,4 +1,4 @@
-//! The nodes: child processes of the real program.
+//! Starts, kills and monitors the devnet's nodes, which are child processes running the real executable.
 
 use std::fs::{File, OpenOptions};
 use std::net::SocketAddr;
@@ -17,15 +17,15 @@ use super::foreign::Values;
 use super::{Options, Progress, ports};
 use crate::Error;
 
-/// All nodes of the cluster. Those that run are killed when this is dropped.
+/// The node processes of a devnet cluster. Running nodes are killed when this is dropped.
 pub struct Nodes {
     nodes: Vec<Node>,
     problems: Vec<String>,
 }
 
 impl Drop for Nodes {
-    /// The caller may remove the files next, so wait until the processes have ended. That takes milliseconds, since a
-    /// process cannot ignore SIGKILL.
+    /// Kills the nodes and waits for them to exit, because the caller may remove their files next. This takes milliseconds, since a process
+    /// cannot ignore SIGKILL.
     fn drop(&mut self) {
         let mut children: Vec<Child> = self.nodes.iter_mut().filter_map(|node| node.child.take()).collect();
         for child in &mut children {
@@ -43,7 +43,7 @@ impl Drop for Nodes {
 
 struct Node {
     launch: Launch,
-    /// The program that it changes to in a switch.
+    /// The alternative program that `Nodes::switch` swaps in.
     other: Option<Launch>,
     environment: Vec<(String, String)>,
     directory: PathBuf,
@@ -51,27 +51,27 @@ struct Node {
     monitoring: SocketAddr,
     peer: SocketAddr,
     child: Option<Child>,
-    /// The processor time that does not count.
+    /// The CPU time used before measurement started, which is subtracted from the total.
     before: Duration,
 }
 
 /// A program with its arguments.
 struct Launch {
     program: PathBuf,
-    /// Whether it is no build of this program.
+    /// True if the program is not a Phalanx build.
     is_foreign: bool,
     arguments: Vec<String>,
 }
 
-/// The pause between two checks whether a killed process has ended.
+/// The interval for polling whether a killed process has exited.
 const REAP_INTERVAL: Duration = Duration::from_millis(2);
 const REAP_ATTEMPTS: usize = 1000;
 
-/// File that a node logs to, in its directory.
+/// The name of the log file in each node's directory.
 const LOG: &str = "node.log";
 
 impl Nodes {
-    /// Finds free ports and builds the command lines. The nodes may meet through `relay`.
+    /// Finds free ports and builds the nodes' command lines. If `relay` is set, the nodes can connect through it.
     ///
     /// # Errors
     /// There are no free ports, or keystores cannot be copied.
@@ -85,7 +85,7 @@ impl Nodes {
         Nodes::prepare_with(options, files, &Access::new(&Distance::default(), &beacon_nodes, relay))
     }
 
-    /// As [`Nodes::prepare`], with beacon nodes for each node, and perhaps over lines.
+    /// Like [`Nodes::prepare`], but with separate beacon nodes for each node and optional simulated network links.
     pub(super) fn prepare_with(options: &Options, files: &Files, access: &Access) -> Result<Nodes, Error> {
         let count = usize::from(options.nodes);
         let addresses = ports::free(3 * count)?;
@@ -137,30 +137,30 @@ impl Nodes {
         Ok(Nodes { nodes, problems: Vec::new() })
     }
 
-    /// Starts every node that does not run.
+    /// Starts every node that is not running.
     ///
     /// # Errors
-    /// The program or a log cannot be opened.
+    /// The program cannot be started, or a log file cannot be opened.
     pub fn start_all(&mut self) -> Result<(), Error> {
         self.nodes.iter_mut().try_for_each(Node::start)
     }
 
-    /// Nodes of the cluster, running or not.
+    /// Returns the number of nodes, running or not.
     pub fn count(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Nodes that run.
+    /// Returns the number of running nodes.
     pub fn up(&self) -> usize {
         self.nodes.iter().filter(|node| node.child.is_some()).count()
     }
 
-    /// Where a node serves its validator client.
+    /// Returns the URL of a node's validator API.
     pub fn validator_api(&self, node: usize) -> Url {
         url(self.nodes[node].validator_api)
     }
 
-    /// As [`Nodes::validator_api`].
+    /// Returns the socket address of a node's validator API.
     pub fn validator_api_address(&self, node: usize) -> SocketAddr {
         self.nodes[node].validator_api
     }
@@ -171,7 +171,7 @@ impl Nodes {
         running.map(|(index, node)| (index, url(node.monitoring))).collect()
     }
 
-    /// Whether a node runs a program that is no build of this one.
+    /// Returns true if the node runs a program other than Phalanx.
     pub(super) fn is_foreign(&self, node: usize) -> bool {
         self.nodes[node].launch.is_foreign
     }
@@ -182,21 +182,21 @@ impl Nodes {
         program.file_name().unwrap_or(program.as_os_str()).to_string_lossy().into_owned()
     }
 
-    /// Counts processor times from now on.
+    /// Starts measuring the nodes' CPU time from now.
     pub(super) fn begin_usage(&mut self) {
         for node in &mut self.nodes {
             node.before = node.usage().unwrap_or_default().processor;
         }
     }
 
-    /// What a running node has used, its processor time since [`Nodes::begin_usage`] or its start.
+    /// Returns a running node's resource usage. CPU time is measured from [`Nodes::begin_usage`] or the node's last start.
     pub(super) fn usage(&self, node: usize) -> Option<Usage> {
         let node = &self.nodes[node];
         let usage = node.usage()?;
         Some(Usage { processor: usage.processor.saturating_sub(node.before), ..usage })
     }
 
-    /// The process ids of the nodes that run.
+    /// Returns the process IDs of the running nodes.
     pub(super) fn process_ids(&self) -> Vec<u32> {
         self.nodes.iter().filter_map(|node| node.child.as_ref()?.id()).collect()
     }
@@ -216,15 +216,15 @@ impl Nodes {
         }
     }
 
-    /// Starts a killed node again with its files.
+    /// Restarts a killed node with its existing files.
     ///
     /// # Errors
-    /// The program or the log cannot be opened.
+    /// The program cannot be started, or the log file cannot be opened.
     pub fn restart(&mut self, node: usize) -> Result<(), Error> {
         self.nodes[node].start()
     }
 
-    /// Changes a node to its other program. If it runs, it is killed and started again at once.
+    /// Switches a node between the external program and this one. A running node is killed and restarted immediately.
     pub(super) async fn switch(&mut self, node: usize) -> Result<(), Error> {
         let was_running = self.nodes[node].child.is_some();
         self.kill(node).await;
@@ -234,7 +234,7 @@ impl Nodes {
         if was_running { self.restart(node) } else { Ok(()) }
     }
 
-    /// Sets a flag of a node from its next start on.
+    /// Sets a command-line flag for a node, effective from its next start.
     pub fn set_flag(&mut self, node: usize, flag: &str, value: &str) {
         let Node { launch, other, .. } = &mut self.nodes[node];
         for Launch { arguments, .. } in std::iter::once(launch).chain(other) {
@@ -245,34 +245,34 @@ impl Nodes {
         }
     }
 
-    /// Sets a variable of a node's environment from its next start on.
+    /// Sets an environment variable for a node, effective from its next start.
     pub fn set_variable(&mut self, node: usize, name: &str, value: &str) {
         self.nodes[node].environment.push((name.to_owned(), value.to_owned()));
     }
 
-    /// The process of a node that runs.
+    /// Returns a node's child process, if it is running.
     pub fn process(&mut self, node: usize) -> Option<&mut Child> {
         self.nodes[node].child.as_mut()
     }
 
-    /// Waits until a node that runs has ended.
+    /// Waits for a node to exit and returns its status, or `None` if it was not running.
     pub async fn ended(&mut self, node: usize) -> Option<ExitStatus> {
         let status = self.nodes[node].child.as_mut()?.wait().await.ok()?;
         self.nodes[node].child = None;
         Some(status)
     }
 
-    /// The address for a node's peers.
+    /// Returns the address on which a node listens for peers.
     pub fn peer_address(&self, node: usize) -> SocketAddr {
         self.nodes[node].peer
     }
 
-    /// Where a node serves its metrics and health.
+    /// Returns the URL of a node's metrics and health endpoints.
     pub fn monitor(&self, node: usize) -> Url {
         url(self.nodes[node].monitoring)
     }
 
-    /// Reports nodes that exited without a kill.
+    /// Reports nodes that exited without being killed.
     pub fn detect_exits(&mut self, progress: &mut impl FnMut(Progress)) {
         for (index, node) in self.nodes.iter_mut().enumerate() {
             let Some(status) = node.exited() else { continue };
@@ -283,7 +283,7 @@ impl Nodes {
         }
     }
 
-    /// Nodes that exited without a kill, as text.
+    /// Returns a message for each node that exited without being killed.
     pub fn problems(&self) -> &[String] {
         &self.problems
     }
@@ -293,7 +293,7 @@ impl Nodes {
         self.nodes[node].log()
     }
 
-    /// The last line of a node's log. The log may be removed with the other files before somebody can read it.
+    /// Returns the last message in a node's log, for error reports. The log itself may be deleted before anyone can read it.
     pub fn last_log_line(&self, node: usize) -> String {
         self.nodes[node].last_log_line()
     }
@@ -321,7 +321,7 @@ impl Node {
         Usage::of(self.child.as_ref()?.id()?)
     }
 
-    /// The exit status of a node that has ended. Then it no longer counts as running.
+    /// If the process has exited, marks the node as stopped and returns the exit status.
     fn exited(&mut self) -> Option<String> {
         let status = self.child.as_mut()?.try_wait().ok()??;
         self.child = None;
@@ -338,7 +338,7 @@ impl Node {
     }
 }
 
-/// What a node's command line is made of.
+/// The inputs for building one node's command line.
 struct Surroundings<'a> {
     options: &'a Options,
     index: usize,
@@ -348,11 +348,11 @@ struct Surroundings<'a> {
     validator_api: SocketAddr,
     monitoring: SocketAddr,
     peer: SocketAddr,
-    /// The addresses of all peers, in the form of `--p2p-peers`.
+    /// The addresses of the node's peers, as a `--p2p-peers` value.
     others: String,
 }
 
-/// The `--log-level` with which a node logs at `level`, and also logs every missed duty.
+/// Returns a `--log-level` value that logs at `level` and also logs every missed duty.
 fn log_level(level: &str) -> String {
     // These levels suppress nothing, but earlier releases recognise them only without a suffix.
     if ["debug", "trace"].contains(&level.to_ascii_lowercase().as_str()) {
@@ -362,7 +362,7 @@ fn log_level(level: &str) -> String {
 }
 
 impl Surroundings<'_> {
-    /// The arguments of `phalanx`.
+    /// Builds the node's `phalanx run` arguments.
     fn arguments(&self) -> Result<Vec<String>, Error> {
         let file = |name: &str| self.directory.join(name).display().to_string();
         let flags = [
@@ -394,7 +394,7 @@ impl Surroundings<'_> {
         Ok(arguments.into_iter().chain(flags).collect())
     }
 
-    /// The values for the command of another program.
+    /// Returns the placeholder values for an external program's command.
     fn values(&self) -> Values {
         [
             self.index.to_string(),
@@ -409,7 +409,7 @@ impl Surroundings<'_> {
     }
 }
 
-/// Prepares a command so that it ends with the devnet and takes no configuration that is for other nodes.
+/// Configures a child process to be killed with the devnet, and to ignore environment variables and config files meant for real nodes.
 pub(super) fn isolate(command: &mut Command) {
     // With a process group of its own, a node does not get Ctrl-C from the terminal. The devnet stops its nodes itself.
     command.kill_on_drop(true).process_group(0);

@@ -1,4 +1,4 @@
-//! The chain of a run, and what it shows of the cluster's duties.
+//! A common interface to the embedded chain and a real chain, for observing the cluster's duties during a run.
 
 use cluster::GroupKey;
 use eth::{Slot, Spec, ValidatorIndex};
@@ -10,7 +10,7 @@ use super::record::Record;
 use super::remote::Remote;
 use super::timing::Moments;
 
-/// The embedded chain, or a real one behind a beacon node.
+/// The chain that a devnet runs on: the embedded chain, or a real one behind a beacon node.
 pub(super) enum ObservedChain {
     Embedded(Box<Embedded>),
     Remote(Box<Remote>),
@@ -24,7 +24,7 @@ impl ObservedChain {
         }
     }
 
-    /// The beacon nodes of each node. On a real chain they share one.
+    /// Returns each node's beacon node URLs. On a real chain, all nodes share one.
     pub(super) fn beacon_nodes(&self, nodes: u8) -> Vec<Vec<Url>> {
         match self {
             ObservedChain::Embedded(chain) => chain
@@ -36,7 +36,7 @@ impl ObservedChain {
         }
     }
 
-    /// The embedded chain, which alone counts requests.
+    /// Returns the embedded chain, if that is the one in use. Only it counts requests.
     pub(super) fn embedded(&mut self) -> Option<&mut Embedded> {
         match self {
             ObservedChain::Embedded(chain) => Some(chain),
@@ -51,7 +51,7 @@ impl ObservedChain {
         }
     }
 
-    /// The key of a validator of the cluster.
+    /// Returns the group key of the cluster's validator with this index.
     pub(super) fn key(&self, validator: ValidatorIndex) -> Option<GroupKey> {
         match self {
             ObservedChain::Embedded(chain) => chain.key(validator),
@@ -59,7 +59,7 @@ impl ObservedChain {
         }
     }
 
-    /// Slots until the duties of a slot count.
+    /// Returns the number of slots to wait before tallying a slot's duties.
     pub(super) fn lag(&self) -> u64 {
         match self {
             ObservedChain::Embedded(_) => super::embedded::LAG,
@@ -67,7 +67,7 @@ impl ObservedChain {
         }
     }
 
-    /// The duties that this chain does not show, as text.
+    /// Describes the duties that cannot be observed on this chain, if any.
     pub(super) fn not_observed(&self) -> Option<&'static str> {
         match self {
             ObservedChain::Embedded(_) => None,
@@ -75,7 +75,7 @@ impl ObservedChain {
         }
     }
 
-    /// Expects an exit that is submitted in this slot.
+    /// Records that a validator's exit was submitted in this slot, so that the report expects it.
     pub(super) fn expect_exit(&mut self, slot: Slot, validator: ValidatorIndex) {
         match self {
             ObservedChain::Embedded(chain) => chain.expect_exit(slot, validator),
@@ -83,21 +83,21 @@ impl ObservedChain {
         }
     }
 
-    /// Computes what is expected of a slot, as far as that takes time.
+    /// Precomputes the slot's expected duties that are slow to determine.
     pub(super) async fn prepare(&mut self, slot: Slot) {
         if let ObservedChain::Embedded(chain) = self {
             chain.find_contributors(slot).await;
         }
     }
 
-    /// Reads the data of a completed slot that is not available later.
+    /// Fetches the data for a slot that just ended, which will not be available later.
     pub(super) async fn observe(&mut self, slot: Slot) {
         if let ObservedChain::Remote(remote) = self {
             remote.observe(slot).await;
         }
     }
 
-    /// The duties of a completed slot.
+    /// Returns a completed slot's duties and their outcomes.
     pub(super) fn record(&self, slot: Slot) -> Record {
         match self {
             ObservedChain::Embedded(chain) => chain.record(slot),
@@ -105,7 +105,7 @@ impl ObservedChain {
         }
     }
 
-    /// When the messages of a completed slot arrived. A real chain does not show that.
+    /// Returns the arrival times of a completed slot's messages. Empty on a real chain, which does not expose them.
     pub(super) fn moments(&self, slot: Slot) -> Moments {
         match self {
             ObservedChain::Embedded(chain) => chain.moments(slot),

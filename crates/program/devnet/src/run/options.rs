@@ -1,4 +1,4 @@
-//! The options of a run.
+//! The configuration of a devnet run, and its validation.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,62 +13,62 @@ use super::foreign::Foreign;
 use super::signed_by::SignedBy;
 use crate::Error;
 
-/// The slots of real chains, in milliseconds.
+/// The slot duration of real chains, in milliseconds.
 const REAL_SLOT_MS: u64 = 12_000;
 
-/// The options of a run.
+/// The configuration of a devnet run: the cluster's size, the chain, and the faults and events to inject.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Nodes of the cluster: 4, 7, 10 or 13.
+    /// The number of nodes: 4, 7, 10 or 13.
     pub nodes: u8,
-    /// Validators of the cluster, with interop keys: all that the embedded chain has.
+    /// The number of validators in the cluster. They use interop keys, and are the embedded chain's only validators.
     pub validators: u64,
-    /// Slots to run.
+    /// The number of slots to run.
     pub slots: u64,
-    /// Duration of a slot of the embedded chain, milliseconds.
+    /// The embedded chain's slot duration in milliseconds.
     pub slot_ms: u64,
-    /// How many times the usual time the nodes need for their work, as under an emulator.
+    /// How many times slower than usual the nodes are expected to be, for example under an emulator.
     pub pace_factor: u8,
     /// Preset of the embedded chain.
     pub preset: Preset,
-    /// Slots of an epoch of the embedded chain, if not those of the preset.
+    /// Overrides the preset's number of slots per epoch on the embedded chain.
     pub slots_per_epoch: Option<u64>,
-    /// The fork of the embedded chain after genesis.
+    /// A fork to schedule on the embedded chain after genesis.
     pub fork: Option<LaterFork>,
-    /// Other programs that run nodes. These nodes have validator clients, unless the program is a build of this one.
+    /// External programs that run some of the nodes. Those nodes always use validator clients, unless the program is a Phalanx build.
     pub foreign: Vec<Foreign>,
-    /// Lines between the nodes, and beacon nodes that take time or fail.
+    /// Simulated network links between the nodes, and beacon node delays and faults.
     pub distance: Distance,
-    /// The clients that beacon nodes claim to run. The others are a diverse mix.
+    /// The clients that selected beacon nodes claim to run. All other beacon nodes get a diverse mix.
     pub clients: Vec<NamedClients>,
-    /// More arguments of `phalanx run` for the nodes of this program.
+    /// Extra `phalanx run` arguments for the nodes that run `node_program`.
     pub node_flags: Vec<String>,
-    /// Whether the nodes know no addresses of peers and meet through a relay.
+    /// If true, the nodes get no peer addresses and must connect through a relay.
     pub relay_only: bool,
-    /// The relay to use instead of an own one.
+    /// An existing relay to use, instead of one started by the devnet.
     pub relay: Option<Url>,
     /// Whether the nodes create the validators' keys in a ceremony.
     pub ceremony: bool,
-    /// The signers of the cluster: validator clients, the nodes themselves, or remote signers.
+    /// What signs with the key shares: validator clients, the nodes themselves, or remote signers.
     pub signed_by: SignedBy,
     /// Whether blocks come from builders.
     pub builder: bool,
-    /// Blobs of each block of the embedded chain.
+    /// The number of blobs in each block of the embedded chain.
     pub blobs: usize,
     /// KiB of transactions in each block of the embedded chain.
     pub payload_kib: usize,
-    /// Nodes, from 0, to be killed at the start of a slot, from 1.
+    /// The nodes to kill, each at the start of the given slot. Nodes are numbered from 0, and the run's slots from 1.
     pub kills: Vec<(usize, Slot)>,
-    /// Nodes to be started again at the start of a slot.
+    /// The nodes to restart, each at the start of the given slot.
     pub restarts: Vec<(usize, Slot)>,
-    /// Nodes that change from their other program to this one at the start of a slot, or back.
+    /// The nodes to switch between their external program and this one, each at the start of the given slot.
     pub switches: Vec<(usize, Slot)>,
-    /// A slot of the embedded chain whose block causes a reorg that drops the block before. In the first slot of an
-    /// epoch it changes the duties of the next epoch.
+    /// The slot whose block reorgs out the previous block on the embedded chain. In an epoch's first slot, this changes the next epoch's
+    /// duties.
     pub reorg: Option<Slot>,
     /// The last epoch that the embedded chain justifies.
     pub last_justified: Option<eth::Epoch>,
-    /// The first validator that sits in a single sync subcommittee of the embedded chain.
+    /// From this index on, each validator is in at most one sync subcommittee of the embedded chain.
     pub one_subcommittee_from: Option<ValidatorIndex>,
     /// Whether the embedded chain assigns no sync committee duties.
     pub no_sync_duties: bool,
@@ -76,20 +76,20 @@ pub struct Options {
     pub replace: Option<Slot>,
     /// Validators that exit, with the slot in which the exit is submitted.
     pub exits: Vec<(ValidatorIndex, Slot)>,
-    /// Directory to keep the files in; it must not exist, or be empty. Without it, the files are removed at the end.
+    /// A directory to keep the files in, which must be empty or not exist. If unset, the files are removed at the end.
     pub dir: Option<PathBuf>,
-    /// A real chain's beacon node, instead of the embedded chain. Its validators must have interop keys and must not
-    /// run anywhere else.
+    /// A real chain's beacon node to use instead of the embedded chain. The validators must have interop keys and must not be running
+    /// anywhere else.
     pub beacon_node: Option<Url>,
-    /// The `phalanx` program.
+    /// The path of the `phalanx` executable that the nodes run.
     pub node_program: PathBuf,
     /// The log level of the nodes.
     pub log_level: String,
 }
 
 impl Options {
-    /// Four nodes and 32 validators on the minimal preset, for slightly more than four epochs, so that the chain
-    /// finalizes.
+    /// Returns the default options: four nodes and 32 validators on the minimal preset, for slightly more than four epochs so that the
+    /// chain finalizes.
     pub fn new(node_program: PathBuf) -> Options {
         Options {
             nodes: 4,
@@ -127,7 +127,7 @@ impl Options {
         }
     }
 
-    /// A good duration of a slot for these options, milliseconds.
+    /// Returns the recommended slot duration for these options, in milliseconds.
     pub fn good_slot_ms(&self) -> u64 {
         match self.most_dead() {
             // Lines do not get faster with shorter slots, so only real slots show whether blocks are in time.
@@ -143,7 +143,7 @@ impl Options {
         }
     }
 
-    /// The most nodes that are dead at the same time. A node that changes its program is dead for a moment.
+    /// Returns the maximum number of nodes that are down at the same time. A node that switches programs counts as briefly down.
     pub fn most_dead(&self) -> usize {
         let dead_at =
             |slot: Slot| (0..usize::from(self.nodes)).filter(|node| self.is_dead(*node, slot)).count();
@@ -156,10 +156,10 @@ impl Options {
             .unwrap_or(0)
     }
 
-    /// Refuses impossible or useless options.
+    /// Rejects options that are impossible or pointless.
     ///
     /// # Errors
-    /// The first option that is invalid.
+    /// Describes the first invalid option.
     pub fn check(&self) -> Result<(), Error> {
         let refuse = |why: String| Err(Error::Options(why));
         if !matches!(self.nodes, 4 | 7 | 10 | 13) {
@@ -206,17 +206,18 @@ impl Options {
         Ok(())
     }
 
-    /// The other program that runs a node, if any.
+    /// Returns the external program that runs this node, if any.
     pub(super) fn foreign(&self, node: usize) -> Option<&Foreign> {
         self.foreign.iter().find(|foreign| foreign.nodes.contains(&node))
     }
 
-    /// What signs at a node.
+    /// Returns what signs for this node. Nodes that do not run Phalanx always use a validator client.
     pub(super) fn signed_at(&self, node: usize) -> SignedBy {
         if self.foreign(node).is_none_or(Foreign::is_phalanx) { self.signed_by } else { SignedBy::Client }
     }
 
-    /// The clients of a node's beacon node: those named last, or else others than its neighbours have.
+    /// Returns the clients that a beacon node claims to run: the last matching entry in `clients`, or else a pair that differs from its
+    /// neighbours'.
     pub(super) fn clients_at(&self, node: usize, endpoint: usize) -> Clients {
         let named = self.clients.iter().rfind(|named| named.at.contains(node, endpoint));
         named.map_or(Clients::diverse(node + endpoint), |named| named.clients)
@@ -376,10 +377,12 @@ impl Options {
         Ok(())
     }
 
-    /// Each leader that is down costs a round of one second, or 1.5 seconds for a proposal: round timers do not depend on
-    /// the slot duration. The block must arrive in the first third of the slot, in Gloas the first quarter, or the sync
-    /// committee sees different heads. Aggregates and contributions have as much time after the attestations, and only the
-    /// next block can include them. A run at a distance measures whether its slots are long enough.
+    /// Returns the shortest slot duration that works with the scheduled outages.
+    ///
+    /// Each leader that is down costs a round of one second, or 1.5 seconds for a proposal, regardless of the slot duration. The block must
+    /// arrive in the first third of the slot (the first quarter in Gloas), or the sync committee sees different heads. Aggregates and
+    /// contributions have the same time after the attestations, and only the next block can include them. A run with `distance` options is
+    /// exempt, because it measures whether its slots are long enough.
     fn shortest_slot_ms(&self) -> u64 {
         let parts = if self.fork.is_none() { 3 } else { 4 };
         match self.most_dead() as u64 {

@@ -1,4 +1,4 @@
-//! Measures whether the machine is too busy for its slots, and finds the missed duties that this explains.
+//! Detects when the machine is too busy for the slot duration, and finds the missed duties that this explains.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use eth::Slot;
 
-/// A slot is overloaded when a delay exceeds its duration divided by this.
+/// A slot counts as overloaded if a delay exceeds the slot duration divided by this number.
 const TOLERATED_PART: u32 = 4;
-/// The slots of real chains, in milliseconds. Longer ones are advised only to a run that already comes near them.
+/// The slot duration of real chains, in milliseconds. Longer slots are recommended only if the run's slots are already close to this.
 const REAL_SLOT_MS: u64 = 12_000;
 
 /// How much the machine delayed the work of one slot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Delay {
-    /// How long a node was ready to run and got no processor: its longest-waiting thread, on average over the nodes. Zero where the
-    /// system does not report it.
+    /// How long a node was runnable but waiting for a CPU, taking each node's longest-waiting thread and averaging over the nodes. Zero if
+    /// the OS does not report it.
     pub(super) waited: Duration,
     /// How late the devnet itself woke up at the end of the slot.
     pub(super) late: Duration,
@@ -26,26 +26,27 @@ impl Delay {
         self.waited.max(self.late)
     }
 
-    /// Whether a slot of that duration is overloaded.
+    /// Returns true if this delay makes a slot of `slot_ms` count as overloaded.
     pub(super) fn overloads(self, slot_ms: u64) -> bool {
         self.longest() > Duration::from_millis(slot_ms) / TOLERATED_PART
     }
 }
 
-/// Reads how long the threads of processes wait for a processor. Only Linux reports it.
+/// Measures how long the threads of some processes wait for a CPU. Only works on Linux.
 #[derive(Default)]
 pub(super) struct WaitMeter {
-    /// The nanoseconds that each thread had waited at the last reading, by the thread's id.
+    /// Each thread's total wait in nanoseconds at the last reading, keyed by thread ID.
     waited_ns: BTreeMap<u32, u64>,
 }
 
 impl WaitMeter {
-    /// How long an average one of these processes has waited since the last reading.
+    /// Returns how long these processes waited for a CPU since the last reading, on average.
     pub(super) fn read(&mut self, processes: &[u32]) -> Duration {
         self.advance(processes.iter().map(|process| threads(*process).collect()).collect())
     }
 
-    /// Threads wait at the same time, so only the longest wait of each process counts. A new thread counts from its start.
+    /// Stores a new reading and returns the average wait since the previous one. Threads wait concurrently, so only each process's longest
+    /// wait is used. A new thread is measured from its start.
     fn advance(&mut self, processes: Vec<BTreeMap<u32, u64>>) -> Duration {
         let since = |(thread, now): (&u32, &u64)| {
             now.saturating_sub(self.waited_ns.get(thread).copied().unwrap_or(0))
@@ -57,7 +58,7 @@ impl WaitMeter {
     }
 }
 
-/// The threads of a keeper and its node, each with the nanoseconds that it has waited since its start.
+/// Returns the threads of a process and its children (a keeper and its node), each with its total CPU wait in nanoseconds.
 fn threads(process: u32) -> impl Iterator<Item = (u32, u64)> {
     let processes = store::usage::with_children(process).into_iter();
     let entries =
@@ -68,34 +69,35 @@ fn threads(process: u32) -> impl Iterator<Item = (u32, u64)> {
     })
 }
 
-/// A thread's `schedstat` has the nanoseconds on a processor, the nanoseconds of waiting for one, and the number of time slices.
+/// Parses the CPU wait from a thread's `schedstat`, whose fields are nanoseconds running, nanoseconds waiting, and the number of time
+/// slices.
 fn waited_ns(schedstat: &str) -> Option<u64> {
     schedstat.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// What the advice to the user depends on.
+/// The properties of the run that determine the advice given after an overload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Setting {
     pub(super) slot_ms: u64,
-    /// Only the slots of the embedded chain can be made longer.
+    /// Whether the run uses the embedded chain, the only one whose slots can be made longer.
     pub(super) is_embedded: bool,
     pub(super) is_optimised: bool,
 }
 
-/// Duties were missed while the machine was measurably too busy. `Display` prints one line with the remedy.
+/// A diagnosis that duties were missed while the machine was measurably too busy. `Display` prints one line with advice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Overload {
     setting: Setting,
-    /// The overloaded slots and their successors, whose duties begin while the nodes still catch up.
+    /// The overloaded slots and the slot after each, whose duties start while the nodes are still catching up.
     affected: BTreeSet<Slot>,
-    /// The duties that were missed in those slots.
+    /// The number of duties missed in the affected slots.
     pub(super) missed: u64,
     worst: Delay,
 }
 
 impl Overload {
-    /// The overload of a run, from the measured delays and the number of missed duties of each slot. None unless duties were missed
-    /// in an overloaded slot or in the slot after one.
+    /// Diagnoses overload from each slot's measured delay and missed duty count. Returns `None` unless duties were missed in an overloaded
+    /// slot or the slot after one.
     pub(super) fn find(
         setting: Setting,
         delays: &BTreeMap<Slot, Delay>,
@@ -108,12 +110,12 @@ impl Overload {
         (missed > 0).then_some(Overload { setting, affected, missed, worst })
     }
 
-    /// Whether the overload explains what was missed in a slot.
+    /// Returns true if the overload explains missed duties in this slot.
     pub(super) fn explains(&self, slot: Slot) -> bool {
         self.affected.contains(&slot)
     }
 
-    /// Slots in which the worst delay would be tolerated, in whole seconds, and at least twice as long as those of the run.
+    /// Returns the slot duration to recommend: enough whole seconds to tolerate the worst delay, and at least twice the current duration.
     fn advised_slot_ms(&self) -> u64 {
         let enough = (self.worst.longest() * TOLERATED_PART).as_millis().next_multiple_of(1000);
         u64::try_from(enough)

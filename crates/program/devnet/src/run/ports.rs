@@ -1,21 +1,22 @@
-//! Ports that are free.
+//! Finds free loopback ports for the devnet's processes.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::Error;
 
-/// Systems take the ports of outgoing connections from those above.
+/// The start of the port range to allocate from. The range lies below the OS's ephemeral ports.
 const FIRST: u32 = 22_000;
 const COUNT: u32 = 10_000;
 
-/// Ports given so far. None is given twice: the programs that get one bind it only later.
+/// The number of ports handed out so far. No port is handed out twice, because its recipient only binds it later.
 static GIVEN: AtomicU32 = AtomicU32::new(0);
 
-/// Free ports of loopback. Another program may still take one before a node uses it; then the node reports an error.
+/// Returns `count` free loopback addresses. Another program may still take one before a node binds it, in which case the node reports an
+/// error.
 ///
 /// # Errors
-/// No port of the range is free.
+/// No port in the range is free.
 pub fn free(count: usize) -> Result<Vec<SocketAddr>, Error> {
     (0..count).map(|_| next(&GIVEN)).collect()
 }

@@ -1,4 +1,4 @@
-//! The programs that ran the nodes: what they used, and how long consensus took at their nodes.
+//! Per-program statistics for the report: the resource usage and consensus durations of each program that ran nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,27 +6,28 @@ use std::time::Duration;
 use super::decisions::Decisions;
 use super::nodes::Nodes;
 
-/// The bytes that a node has sent to each peer.
+/// The metric that counts the bytes a node has sent to each peer.
 const SENT: &str = "p2p_peer_network_sent_bytes_total{";
-/// Bytes of a node's metrics at most.
+/// The maximum size of a node's metrics text. Larger responses are ignored.
 const METRICS_BYTES: usize = 4 << 20;
 
-/// A program with all its nodes that run.
+/// Statistics for one program, summed over its running nodes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProgramRecord {
-    /// Its nodes that run.
+    /// The number of running nodes that use this program.
     pub(crate) nodes: u32,
-    /// The processor time of all its nodes since the first slot; with [`ProgramRecord::memory`] only on Linux.
+    /// The total CPU time of the program's nodes since the first slot. Like [`ProgramRecord::memory`], only measured on Linux.
     pub(crate) processor: Duration,
-    /// The sum of the most memory that each of its nodes had, bytes.
+    /// The sum of each node's peak memory use, in bytes.
     pub(crate) memory: u64,
-    /// The bytes that all its nodes have sent to peers, by their metrics.
+    /// The total bytes that the program's nodes have sent to peers, according to their metrics.
     pub(crate) sent: u64,
-    /// Durations of consensus at its nodes.
+    /// The consensus durations at the program's nodes.
     pub(crate) decisions: Decisions,
 }
 
-/// Reads the metrics and the usage of all running nodes, by the name of their program. Ignores nodes that do not answer.
+/// Collects the metrics and resource usage of all running nodes, grouped by program name. A node that does not respond contributes no
+/// metrics.
 pub(super) async fn collect(nodes: &Nodes) -> BTreeMap<String, ProgramRecord> {
     let mut programs: BTreeMap<String, ProgramRecord> = BTreeMap::new();
     let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build();
@@ -47,7 +48,7 @@ pub(super) async fn collect(nodes: &Nodes) -> BTreeMap<String, ProgramRecord> {
     programs
 }
 
-/// The sum over all peers and protocols.
+/// Sums the sent-bytes counters in a node's metrics over all peers and protocols.
 fn sent(metrics: &str) -> u64 {
     let counters = metrics.lines().filter_map(|line| line.strip_prefix(SENT)?.split_once("} "));
     counters.filter_map(|(_, value)| value.parse::<f64>().ok()).map(|bytes| bytes as u64).sum()

@@ -1,4 +1,4 @@
-//! Progress messages of a run.
+//! The progress events that a devnet run reports to its caller.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -10,65 +10,65 @@ use url::Url;
 
 use super::record::Fraction;
 
-/// A progress message. `Display` prints one line.
+/// A progress event of a devnet run. `Display` prints it as one line.
 #[derive(Clone, Debug)]
 pub enum Progress {
-    /// Files are being made.
+    /// The cluster's files are being created.
     Preparing {
-        /// Nodes.
+        /// The number of nodes.
         nodes: u8,
-        /// Validators.
+        /// The number of validators.
         validators: u64,
     },
-    /// Nodes and clients are starting.
+    /// The nodes and validator clients are starting.
     Starting {
         /// The chain's Beacon API.
         beacon_node: Url,
-        /// Where the files are.
+        /// The directory with the cluster's files.
         directory: PathBuf,
     },
-    /// All is ready.
+    /// All nodes and validator clients are ready.
     Ready {
-        /// The first slot that counts.
+        /// The first slot that the report covers.
         first: Slot,
-        /// The time until then.
+        /// The time until the first slot starts.
         until: Duration,
         /// The dashboard of the first node.
         dashboard: Url,
     },
-    /// A slot is over.
+    /// A slot has ended.
     Slot(SlotLine),
     /// A node was killed.
     Killed {
-        /// The node or validator.
+        /// The index of the killed node.
         node: usize,
     },
     /// A killed node was started again.
     Restarted {
-        /// The node or validator.
+        /// The index of the restarted node.
         node: usize,
     },
-    /// A node changed its program.
+    /// A node switched to a different program.
     Switched {
-        /// The node.
+        /// The index of the node that switched.
         node: usize,
-        /// The name of its program from now on.
+        /// The name of the program that the node now runs.
         program: String,
     },
     /// The ceremony that replaces the last operator has begun.
     Replacing,
-    /// The new cluster is running and waits for its first epoch.
+    /// The replacement cluster is running and waiting for its first epoch.
     Waiting {
-        /// The first epoch in which it signs.
+        /// The first epoch in which the replacement cluster signs.
         first: Epoch,
     },
-    /// The new cluster signs, and the old one is stopped.
+    /// The replacement cluster is now signing, and the old one has been stopped.
     TakenOver,
-    /// The clients have submitted a validator's exit.
+    /// The validator clients have submitted a validator's exit.
     Exiting {
-        /// The node or validator.
+        /// The exiting validator.
         validator: ValidatorIndex,
-        /// The number of nodes that accepted it.
+        /// The number of nodes that accepted the exit signature.
         taken: usize,
     },
     /// The devnet itself woke up late: the machine is overloaded, or was suspended. Duties missed now are not the
@@ -76,42 +76,42 @@ pub enum Progress {
     Stalled {
         /// The slot in which this happened.
         slot: Slot,
-        /// How late it was.
+        /// How late the devnet woke up.
         late: Duration,
     },
-    /// A node exited without a kill.
+    /// A node exited without being killed.
     Exited {
-        /// The node or validator.
+        /// The index of the node that exited.
         node: usize,
-        /// Its exit status.
+        /// The process's exit status.
         status: String,
-        /// The last line of its log.
+        /// The last message in the node's log.
         log_end: String,
     },
 }
 
-/// The duties of a slot.
+/// A summary of one slot's duties, printed as a progress line.
 #[derive(Clone, Debug)]
 pub struct SlotLine {
-    /// The slot.
+    /// The slot that this line describes.
     pub slot: Slot,
-    /// Its epoch.
+    /// The slot's epoch.
     pub epoch: Epoch,
-    /// Whether the block arrived; none if the proposer is not in the cluster.
+    /// Whether the block arrived, or `None` if the proposer is not in the cluster.
     pub proposed: Option<bool>,
-    /// Received attestations.
+    /// Attestations received, out of those expected.
     pub attestations: Fraction,
-    /// Received aggregates.
+    /// Aggregates received, out of those expected.
     pub aggregates: Fraction,
-    /// Received sync committee messages.
+    /// Sync committee messages received, out of those expected.
     pub sync_messages: Fraction,
-    /// Received contributions.
+    /// Sync committee contributions received, out of those expected.
     pub contributions: Fraction,
-    /// The head and the checkpoints.
+    /// The chain's head slot and its justified and finalized epochs.
     pub chain_status: ChainStatus,
-    /// Nodes that run.
+    /// The number of running nodes.
     pub nodes_up: usize,
-    /// Nodes there are.
+    /// The total number of nodes.
     pub nodes: usize,
 }
 

@@ -9,16 +9,16 @@ use super::nodes::Nodes;
 use crate::Error;
 use crate::vc::ValidatorClient;
 
-/// The pause between two checks of the nodes.
+/// The interval between readiness checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Longest wait on a chain that has already begun.
+/// How long to wait for readiness on a chain that is already past genesis.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Waits until every node is ready and every client has its duties: until genesis if that is in the future, else for a
-/// minute.
+/// Waits until every node is ready and every validator client has its duties. Gives up at genesis if `until_genesis` is set, and otherwise
+/// after a minute.
 ///
 /// # Errors
-/// A node ended, or is not ready in time.
+/// A node exited, or is not ready in time.
 pub async fn wait(
     nodes: &mut Nodes,
     clients: &[ValidatorClient],
@@ -45,7 +45,7 @@ pub async fn wait(
     }
 }
 
-/// The first node that is not ready, with the reason.
+/// Returns the first node that is not ready, with the reason.
 async fn unready(
     nodes: &Nodes,
     clients: &[ValidatorClient],

@@ -13,29 +13,29 @@ use super::nodes::Nodes;
 use super::observed_chain::ObservedChain;
 use super::tally::{Missed, Tally};
 
-/// The pause between two reads of the logs.
+/// The interval between reads of the nodes' logs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest wait for the reason of a duty that expires within a few slots.
+/// How long to wait for a node to log why a duty was missed, for duties that expire within a few slots.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The log messages for a missed duty. Releases up to 0.7.0 have only the last, a warning whose repeats are suppressed.
+/// The log messages that indicate a missed duty. Releases up to 0.7.0 only log the last one, as a warning whose repeats are suppressed.
 const MESSAGES: [&str; 3] = ["Missed duty", "Duty missed", "duty missed"];
 
 const NO_REASON: &str = "no running Phalanx node expected this duty";
 
-/// Exits do not expire, so no node reports one as missed.
+/// The reason shown for a missed exit. Exits never expire, so no node logs one as missed.
 const OPEN_EXIT: &str = "it was not published in time, and the nodes are still trying";
 
-/// No node logs a reason for such a block, since it was published.
+/// The reason shown for a late block. The block was published, so no node logs it as missed.
 const LATE_BLOCK: &str = "it arrived after attestations were due, so a real chain would orphan it";
 
-/// The logged reasons, by duty and key.
+/// The reasons for missed duties found in the nodes' logs, keyed by duty and validator key.
 #[derive(Clone, Debug, Default)]
 struct Reasons {
     by_duty: BTreeMap<(String, String), Given>,
 }
 
-/// The nodes that gave a reason, by its code and step.
+/// Maps each logged reason (its code and step) to the nodes that logged it.
 type Given = BTreeMap<String, BTreeSet<usize>>;
 
 /// Returns the reason for each missed duty. A node logs it only when the duty expires, so this waits for up to an epoch.
@@ -76,7 +76,7 @@ pub(super) async fn explain(nodes: &Nodes, chain: &ObservedChain, tally: &Tally)
     tally.missed.iter().map(reason).collect()
 }
 
-/// Describes missed duties with one line for each cause. A cause of several duties names their kinds and slots.
+/// Describes missed duties, one line per cause. If several duties share a cause, the line lists their kinds and slots.
 pub(super) fn lines_by_cause<'a>(missed: impl IntoIterator<Item = (&'a Missed, &'a String)>) -> Vec<String> {
     let mut by_cause: BTreeMap<&String, Vec<&Missed>> = BTreeMap::new();
     for (missed, cause) in missed {
@@ -87,7 +87,7 @@ pub(super) fn lines_by_cause<'a>(missed: impl IntoIterator<Item = (&'a Missed, &
     groups.iter().map(|(cause, group)| describe_group(group, cause)).collect()
 }
 
-/// `group` has at least one duty, and is ordered by slot.
+/// Describes a group of missed duties with the same cause. `group` must be non-empty and sorted by slot.
 fn describe_group(group: &[&Missed], cause: &str) -> String {
     if let [missed] = group {
         return words(missed, cause);
@@ -113,7 +113,7 @@ pub(super) fn words(missed: &Missed, why: &str) -> String {
     format!("slot {slot}: {kind}{whose} missed: {why}")
 }
 
-/// Reads all nodes' logs. Ignores logs that it cannot read.
+/// Collects the reasons from all nodes' logs, skipping unreadable logs.
 fn read(nodes: &Nodes) -> Reasons {
     let mut reasons = Reasons::default();
     for node in 0..nodes.count() {
@@ -126,7 +126,7 @@ fn read(nodes: &Nodes) -> Reasons {
 }
 
 impl Reasons {
-    /// Describes why a duty of a validator was missed.
+    /// Describes why a validator's duty was missed, according to the nodes' logs.
     fn of(&self, missed: &Missed, key: Option<GroupKey>) -> String {
         let Some(given) = self.given(missed, key) else { return NO_REASON.to_owned() };
         let reason = |(code, nodes): (&String, &BTreeSet<usize>)| {
@@ -159,7 +159,7 @@ impl Reasons {
     }
 }
 
-/// The value of `name=value` or `name="value"` without spaces.
+/// Extracts a field written as `name=value` or `name="value"` from a log line. The value must not contain spaces.
 fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     let pairs = line.split(' ').filter_map(|word| word.split_once('='));
     pairs.filter(|(found, _)| *found == name).map(|(_, value)| value.trim_matches('"')).next()

@@ -1,4 +1,4 @@
-//! The results of a slot.
+//! The per-slot record of which duties were expected from the cluster, and what became of them.
 
 use duty::DutyKind;
 use eth::ValidatorIndex;
@@ -11,50 +11,51 @@ pub(super) struct Record {
     pub(super) due: Vec<Due>,
     /// The block, if a validator of the cluster proposed it.
     pub(super) block: Option<BlockRecord>,
-    /// The sync committee signatures in the next slot's block; none without that block.
+    /// The fraction of sync committee signatures included in the next slot's block. `None` if that block is missing.
     pub(super) sync_bits: Option<Fraction>,
-    /// The attestations for the correct head; none if that is not known.
+    /// The fraction of attestations with the correct head, if known.
     pub(super) right_heads: Option<Fraction>,
-    /// The attestations that depart from the chain; none if that is not known.
+    /// The counts of attestations with a wrong head, target or source, if known.
     pub(super) wrong_votes: Option<WrongVotes>,
-    /// Whether the times of arrival are known.
+    /// Whether arrival times are known. They are not on a real chain.
     pub(super) is_timed: bool,
 }
 
-/// One duty of one validator.
+/// One expected duty of one validator, and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Due {
     pub(super) kind: DutyKind,
     /// The validator, if it is known.
     pub(super) validator: Option<ValidatorIndex>,
-    /// When it could begin, nanoseconds after the slot's start; none if it has no start.
+    /// When the duty could start, in nanoseconds into the slot. `None` if it has no defined start.
     pub(super) begin_ns: Option<i64>,
-    /// When it arrived, nanoseconds after the slot's start; zero if the time is not known.
+    /// When the duty's message reached the chain, in nanoseconds into the slot. Zero if the time is unknown, and `None` if it never
+    /// arrived.
     pub(super) arrived_ns: Option<i64>,
-    /// Whether a block on the branch of the head includes it; none if blocks do not include this type.
+    /// Whether a canonical block includes the duty's message. `None` for duty types that blocks do not include.
     pub(super) included: Option<bool>,
 }
 
-/// The properties of a block of the cluster.
+/// The properties of a block that the cluster proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BlockRecord {
     pub(super) blinded: bool,
     pub(super) blobs: usize,
-    /// Whether it has the cluster's fee recipient.
+    /// Whether the block has the cluster's fee recipient.
     pub(super) fees_right: bool,
 }
 
-/// A part of a total.
+/// A count out of a total, such as 30 of 32 attestations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fraction {
-    /// The part.
+    /// The count, out of `whole`.
     pub part: u64,
-    /// The total.
+    /// The total that `part` is counted against.
     pub whole: u64,
 }
 
 impl Record {
-    /// How many duties of a type were done.
+    /// Returns how many of the expected duties of this kind were completed.
     pub(super) fn completed(&self, kind: DutyKind) -> Fraction {
         let due = self.due.iter().filter(|due| due.kind == kind);
         let part = due.clone().filter(|due| due.arrived_ns.is_some()).count();
@@ -63,7 +64,7 @@ impl Record {
 }
 
 impl Fraction {
-    /// Whether the part is the total.
+    /// Returns true if `part` equals `whole`.
     pub fn is_whole(self) -> bool {
         self.part == self.whole
     }

@@ -1,4 +1,4 @@
-//! The relay of a cluster whose nodes do not all know each other's addresses.
+//! Runs a relay for a devnet whose nodes do not all know each other's addresses.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -11,23 +11,23 @@ use url::Url;
 use super::{Options, nodes, ports};
 use crate::Error;
 
-/// Longest wait for the relay to answer.
+/// How long to wait for the relay to start responding.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The pause between two questions.
+/// The interval for polling the relay during startup.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running `phalanx relay`. Killed when dropped.
 pub(super) struct Relay {
     url: Url,
-    /// Where it listens for nodes.
+    /// The address on which the relay listens for nodes.
     pub(super) address: SocketAddr,
-    /// Its peer id.
+    /// The relay's libp2p peer ID.
     pub(super) identity: String,
     _process: Child,
 }
 
 impl Relay {
-    /// Starts a relay and waits until it answers.
+    /// Starts a relay and waits until it responds.
     ///
     /// # Errors
     /// There is no free port, or the program does not start.
@@ -69,7 +69,7 @@ impl Relay {
         Ok(Relay { url, address: addresses[0], identity, _process: process })
     }
 
-    /// Where nodes ask for the relay's addresses.
+    /// Returns the HTTP URL from which nodes fetch the relay's addresses.
     pub(super) fn url(&self) -> Url {
         self.url.clone()
     }

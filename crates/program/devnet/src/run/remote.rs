@@ -1,4 +1,4 @@
-//! Observes a run on a real chain: which of the cluster's duties its blocks include.
+//! Observes a devnet run on a real chain, by checking which of the cluster's duties its blocks include.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,13 +14,13 @@ use super::record::{BlockRecord, Due, Fraction, Record};
 use crate::Error;
 use crate::inclusion::{BeaconNode, ExpectedDuty, Inclusion};
 
-/// Slots an attestation may wait for its block before it counts as missed.
+/// The number of slots within which an attestation must be included, or it counts as missed.
 pub(super) const LAG: u64 = 4;
-/// What the blocks do not show.
+/// The report's description of what cannot be observed from a real chain's blocks.
 pub(super) const NOT_OBSERVED: &str = "aggregates, contributions, builder registrations, which blocks came from builders, and arrival times (not visible in blocks)";
-/// Longest wait for an answer.
+/// The timeout for each beacon node request.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Slots whose duties and blocks are kept.
+/// The number of recent slots whose duties and blocks are kept.
 const SLOTS_KEPT: u64 = 256;
 
 /// A real chain, seen through its beacon node.
@@ -35,7 +35,7 @@ pub(crate) struct Remote {
 }
 
 impl Remote {
-    /// Asks a beacon node for its chain.
+    /// Connects to a beacon node and fetches its chain's configuration.
     pub(super) async fn connect(url: Url) -> Result<Remote, Error> {
         let node = BeaconNode::connect(url, TIMEOUT).await?;
         let status = ChainStatus { head: Slot(0), justified: Epoch(0), finalized: Epoch(0) };
@@ -43,7 +43,7 @@ impl Remote {
         Ok(Remote { node, inclusion, own: BTreeMap::new(), exits: BTreeSet::new(), status })
     }
 
-    /// Looks up the cluster's validators; the chain must have all of them.
+    /// Looks up the cluster's validators on the chain. Fails unless all of them exist.
     pub(super) async fn with_validators(mut self, keys: &[GroupKey]) -> Result<Remote, Error> {
         let pubkeys: Vec<PublicKeyBytes> = keys.iter().map(|key| key.0).collect();
         let found = self.node.validators(&pubkeys).await?;
@@ -99,7 +99,7 @@ impl Remote {
         self.inclusion.forget_before(Slot(slot.0.saturating_sub(SLOTS_KEPT)));
     }
 
-    /// What the blocks so far show of a slot's duties.
+    /// Builds a slot's duty record from the blocks seen so far.
     pub(super) fn record(&self, slot: Slot) -> Record {
         let proposer = self.inclusion.proposer(slot).filter(|duty| self.is_own(duty));
         let attesters = self.inclusion.attesters(slot).filter(|duty| self.is_own(duty));
@@ -120,7 +120,7 @@ impl Remote {
         Record { due, block, sync_bits, right_heads: None, wrong_votes: None, is_timed: false }
     }
 
-    /// Only the next slot's block can include what the sync committee signs in a slot.
+    /// Adds the slot's sync committee messages to `due`, and returns the fraction included. Only the next slot's block can include them.
     fn add_sync(&self, slot: Slot, due: &mut Vec<Due>) -> Option<Fraction> {
         let next = Slot(slot.0 + 1);
         self.inclusion.block(next).filter(|_| self.inclusion.has_duties(self.spec().epoch_of(next)))?;
@@ -143,7 +143,7 @@ impl Remote {
     }
 }
 
-/// A duty whose time of arrival is not known.
+/// Converts an expected duty into a `Due` with no arrival time. It counts as arrived if a block includes it.
 fn known(kind: DutyKind, duty: &ExpectedDuty) -> Due {
     let arrived_ns = duty.is_included.then_some(0);
     Due {

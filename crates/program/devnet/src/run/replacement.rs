@@ -24,25 +24,25 @@ use super::{Options, ceremony, ports};
 use crate::Error;
 use crate::vc::UnsignedDataLog;
 
-/// A replacement in progress.
+/// The state of an operator replacement in progress.
 pub(super) enum Replacement {
     /// The ceremony is running.
     Ceremony(JoinHandle<Result<(PathBuf, Lock), Error>>),
-    /// The new cluster waits for its first epoch.
+    /// The new cluster is running and waiting for its first epoch.
     Waiting(Box<NextCluster>),
 }
 
-/// The cluster that takes over.
+/// The cluster that takes over after an operator replacement.
 pub(super) struct NextCluster {
     pub(super) nodes: Nodes,
     pub(super) signing: Signing,
     pub(super) files: Files,
-    /// The first epoch in which it signs.
+    /// The first epoch in which the new cluster signs.
     pub(super) first: Epoch,
 }
 
 impl Replacement {
-    /// Begins the ceremony that replaces the last operator.
+    /// Starts the ceremony that replaces the last operator.
     pub(super) fn begin(options: &Options, old: &Files, spec: &Spec) -> Replacement {
         let nodes = usize::from(options.nodes);
         let directories: Vec<PathBuf> = (0..nodes).map(|node| old.node(node)).collect();
@@ -54,7 +54,7 @@ impl Replacement {
         }))
     }
 
-    /// Starts the new cluster after the ceremony. The old one keeps running.
+    /// Starts the new cluster if the ceremony has finished. The old cluster keeps running.
     pub(super) async fn proceed(
         self,
         options: &Options,
@@ -78,7 +78,7 @@ impl Replacement {
     }
 }
 
-/// The first epoch of the new shares, from their signing history.
+/// Returns the first epoch in which the new key shares may sign, according to their signing history.
 fn first_epoch(node: &Path) -> Result<Epoch, Error> {
     let history = ledger_setup::read_history(&node.join(names::SIGNING_HISTORY))?;
     let votes = history.data.iter().flat_map(|validator| &validator.signed_attestations);
@@ -87,7 +87,7 @@ fn first_epoch(node: &Path) -> Result<Epoch, Error> {
         .ok_or_else(|| Error::NotReady("the new key shares have no start epoch".to_owned()))
 }
 
-/// Runs the ceremony: all old nodes but the last, and the new node, run the same command.
+/// Runs `phalanx edit replace-operator` on the joining node and on every old node except the last.
 async fn run_ceremony(
     program: &Path,
     old: &[PathBuf],

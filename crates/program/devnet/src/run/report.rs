@@ -1,4 +1,4 @@
-//! The report of a run.
+//! The final report of a devnet run, and its text format.
 
 mod json;
 
@@ -21,50 +21,50 @@ use super::tally::{Duties, Missed, Tally};
 use super::timing::Timing;
 use crate::vc::Kind;
 
-/// The report of a run. `Display` prints a table.
+/// The results of a devnet run: completed and missed duties, timings and problems. `Display` prints a table.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// Whether the run was interrupted.
     pub interrupted: bool,
-    /// Nodes of the cluster.
+    /// The number of nodes in the cluster.
     pub nodes: u8,
-    /// Validators of the cluster.
+    /// The number of validators in the cluster.
     pub validators: u64,
     /// Whether the cluster used builders.
     pub builder: bool,
-    /// Duration of a slot, milliseconds.
+    /// The slot duration in milliseconds.
     pub slot_ms: u64,
-    /// The first slot that counts.
+    /// The first slot that the report covers.
     pub first: Slot,
-    /// The duties.
+    /// The duty totals over all completed slots.
     pub tally: Tally,
-    /// The nodes' reasons for the duties of [`Tally::missed`], in their order.
+    /// The nodes' reason for each entry of [`Tally::missed`], in the same order.
     pub missed: Vec<String>,
-    /// The duties that the chain does not show, as text.
+    /// A description of the duties that could not be observed on this chain, if any.
     pub not_observed: Option<&'static str>,
-    /// The head and the checkpoints at the end.
+    /// The chain's head and checkpoints at the end of the run.
     pub chain_status: ChainStatus,
-    /// Duties for which the clients received different data.
+    /// The duties for which the validator clients received different data to sign.
     pub disagreements: Vec<(Slot, Kind)>,
-    /// Slots in which the clients saw different heads.
+    /// The slots in which the validator clients saw different heads.
     pub heads_that_differ: Vec<Slot>,
-    /// Other problems, as text.
+    /// Messages about other problems, such as nodes that exited unexpectedly.
     pub problems: Vec<String>,
     /// Slots in which the whole machine was late, and by how much. This may explain missed duties.
     pub stalls: Vec<(Slot, Duration)>,
-    /// The directory of the files, if they were kept.
+    /// The directory with the cluster's files, if they were kept.
     pub directory: Option<PathBuf>,
     pub(super) overload: Option<Overload>,
-    /// Only of a run at a distance.
+    /// Latency and traffic measurements. Only present if the run used `distance` options.
     pub(super) timing: Option<Timing>,
-    /// Only of a run on the embedded chain.
+    /// The load on the beacon nodes. Only present on the embedded chain.
     pub(super) load: Option<Load>,
     pub(super) checks: Option<ChainChecks>,
-    /// By name.
+    /// Statistics for each program that ran nodes, keyed by program name.
     pub(super) programs: BTreeMap<String, ProgramRecord>,
 }
 
-/// Refusals that the report names.
+/// The maximum number of rejected messages listed in the report.
 const REJECTIONS_SHOWN: usize = 16;
 
 /// The rows of the table, in the order of the duties in a slot.
@@ -98,8 +98,7 @@ impl Report {
             && self.problems.is_empty()
     }
 
-    /// Whether all blocks have the right fee recipient, and builders made some of them only if the cluster used
-    /// builders.
+    /// Returns true if all blocks have the right fee recipient, and there are builder blocks exactly if the cluster used builders.
     fn are_blocks_right(&self) -> bool {
         let blocks = &self.tally.blocks;
         let has_none = blocks.blinded + blocks.full == 0;
@@ -107,17 +106,17 @@ impl Report {
         blocks.fees_right.is_whole() && (has_none || !sees_builders || self.builder == (blocks.blinded > 0))
     }
 
-    /// Slashable signatures.
+    /// Returns the number of slashable messages that the chain received.
     pub fn slashable(&self) -> u64 {
         self.checks.as_ref().map_or(0, |checks| checks.counts.slashable)
     }
 
-    /// Attestations with the source or the target of a fork that the chain holds invalid.
+    /// Returns the number of attestations whose source or target is on a fork that the chain considers invalid.
     pub fn other_fork_votes(&self) -> u64 {
         self.checks.as_ref().map_or(0, |checks| checks.counts.other_fork)
     }
 
-    /// Messages that the chain refused.
+    /// Returns the number of messages that the chain rejected.
     pub fn rejected(&self) -> u64 {
         self.checks.as_ref().map_or(0, |checks| checks.counts.rejected)
     }
@@ -210,7 +209,8 @@ impl Report {
         writeln!(f, "slashable          {}", counts.slashable)
     }
 
-    /// All problems for programs, with a line for each missed duty. One line stands for all that a busy machine explains.
+    /// Lists all problems for the JSON report, with one line per missed duty. Misses that an overloaded machine explains share a single
+    /// line.
     fn problem_lines(&self) -> Vec<String> {
         const MAX_LINES: usize = 64;
 
@@ -225,7 +225,8 @@ impl Report {
         self.problem_lines_around(missed)
     }
 
-    /// The problems for people, with a line for each cause of missed duties. The report's first line tells of a busy machine.
+    /// Lists the problems for the text report, with missed duties grouped by cause. An overloaded machine is reported separately, in the
+    /// first line.
     fn grouped_problem_lines(&self) -> Vec<String> {
         // A busy machine can hide a bug, so the nodes' reasons are shown for its slots too.
         let mut missed = reasons::lines_by_cause(self.tally.missed.iter().zip(&self.missed));
@@ -240,7 +241,7 @@ impl Report {
         self.problem_lines_around(missed)
     }
 
-    /// Whether a busy machine explains what was missed in the slot.
+    /// Returns true if an overloaded machine explains the missed duties in this slot.
     fn is_explained(&self, slot: Slot) -> bool {
         self.overload.as_ref().is_some_and(|overload| overload.explains(slot))
     }
@@ -253,7 +254,7 @@ impl Report {
         self.tally.sync_gaps.iter().filter(|(slot, _)| !self.is_explained(*slot))
     }
 
-    /// The line for the missed duties beyond those that other lines account for.
+    /// Returns an "and N more" line if more duties were missed than the `accounted` ones that other lines cover.
     fn unnamed_misses(&self, accounted: u64) -> Option<String> {
         match self.tally.missed_count().saturating_sub(accounted) {
             0 => None,
@@ -261,7 +262,7 @@ impl Report {
         }
     }
 
-    /// These lines about missed duties, among those about all other problems.
+    /// Returns the full list of problems, with the given lines about missed duties inserted among the others.
     fn problem_lines_around(&self, missed: Vec<String>) -> Vec<String> {
         let mut problem_lines = self.problems.clone();
         if let votes @ 1.. = self.other_fork_votes() {
@@ -311,7 +312,7 @@ fn program_lines(f: &mut fmt::Formatter<'_>, name: &str, program: &ProgramRecord
     )
 }
 
-/// A histogram has only the bounds of its buckets.
+/// Formats a percentile as an upper bound, since a histogram only records its bucket bounds.
 fn at_most(bound_ms: Option<u64>) -> String {
     match bound_ms {
         None => "-".to_owned(),

@@ -1,4 +1,4 @@
-//! Computes the sync committee aggregators in advance, which takes the whole keys.
+//! Predicts which sync committee members are selected as aggregators. This needs the validators' full secret keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +8,8 @@ use eth::{
     ValidatorIndex, is_sync_committee_aggregator, signing_root,
 };
 
-/// The selected members of a slot by subcommittee. `positions` has the members of the whole committee by position, `keys`
-/// the validators' whole keys.
+/// Returns the slot's sync committee aggregators, by subcommittee. `positions` lists the whole committee in position order, and `keys`
+/// holds the validators' full secret keys.
 pub(super) fn contributors(
     spec: &Spec,
     slot: Slot,

@@ -1,4 +1,4 @@
-//! What signs for each validator at each node.
+//! Assigns each key share in a devnet to a signer: a validator client, the node itself, or a remote signer.
 
 use std::path::{Path, PathBuf};
 
@@ -6,21 +6,21 @@ use bls::SecretKey;
 
 use crate::Error;
 
-/// The signers of the cluster: validator clients, the nodes themselves, or remote signers.
+/// What signs with a devnet's key shares: validator clients, the nodes themselves, or remote signers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SignedBy {
-    /// A validator client at each node.
+    /// Each node has a separate validator client.
     #[default]
     Client,
-    /// The nodes themselves.
+    /// Each node signs with its own keystores.
     Own,
-    /// A remote signer at each node.
+    /// Each node uses a remote signer.
     RemoteSigner,
-    /// All three at each node, each for a part of the validators.
+    /// Each node uses all three kinds of signer, each for some of the validators.
     Mixed,
 }
 
-/// The signer of a validator at a node.
+/// The kind of signer that holds one validator's key share at one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Signer {
     Client,
@@ -29,7 +29,7 @@ enum Signer {
 }
 
 impl SignedBy {
-    /// The signer of a validator at a node. In a mixed cluster, each validator has every type of signer at some node.
+    /// Returns the signer for a validator at a node. In a mixed cluster, each validator uses every kind of signer at some node.
     fn signer(self, node: usize, validator: usize) -> Signer {
         match self {
             SignedBy::Client => Signer::Client,
@@ -48,8 +48,8 @@ impl SignedBy {
         divided
     }
 
-    /// The directory of the keystores with which a node signs itself, if any. In a mixed cluster it has only some of
-    /// them.
+    /// Returns the keystore directory that the node itself signs with, if any. In a mixed cluster, this copies the node's part of the
+    /// keystores into a separate directory.
     pub(super) fn keystores(self, node: usize, directory: &Path) -> Result<Option<PathBuf>, Error> {
         let all = directory.join(store::names::KEYSTORES);
         match self {

@@ -1,4 +1,4 @@
-//! The signers of the cluster: validator clients, the nodes themselves, or remote signers.
+//! Starts and stops a devnet's validator clients and remote signers.
 
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ impl Signing {
         Ok(signing)
     }
 
-    /// The refusals of the remote signers, as text.
+    /// Returns messages about any requests that the remote signers rejected.
     pub(super) fn problems(&self) -> Vec<String> {
         let tallies = self.signers.iter().flat_map(|signer| signer.tallies());
         let refused = tallies.filter(|(_, tally)| tally.refused > 0);
@@ -70,7 +70,7 @@ impl Signing {
             .collect()
     }
 
-    /// Stops the clients.
+    /// Stops the validator clients.
     pub(super) async fn stop(self) {
         for client in self.clients {
             client.stop().await;

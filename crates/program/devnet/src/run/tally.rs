@@ -1,4 +1,4 @@
-//! Adds up the results of the slots.
+//! Sums the per-slot duty records into totals for the report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,66 +9,66 @@ use mockchain::WrongVotes;
 use super::latency::Latencies;
 use super::record::{Due, Fraction, Record};
 
-/// The most missed duties whose reasons the report looks up.
+/// The maximum number of missed duties that are kept for looking up their reasons.
 const MISSED_KEPT: usize = 100_000;
-/// The most slots with missing sync committee signatures that the report names.
+/// The maximum number of slots with missing sync committee signatures that the report lists.
 const SYNC_GAPS_KEPT: usize = 64;
 
-/// The results of a type of duty.
+/// The totals for one kind of duty over a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Duties {
-    /// Expected duties.
+    /// The number of duties expected.
     pub expected: u64,
-    /// Those that arrived. A block has to arrive before attestations are due.
+    /// The number of duties whose message reached the chain. A block only counts if it arrived before attestations were due.
     pub done: u64,
-    /// Those that arrived after their slot.
+    /// The number of duties whose message arrived after the end of their slot.
     pub late: u64,
-    /// How many are included on the branch of the head, for types that blocks include.
+    /// The fraction included in canonical blocks. `None` for duty kinds that blocks do not include.
     pub included: Option<Fraction>,
-    /// Times from the start of the duty to its first valid arrival.
+    /// The time from each duty's start to the arrival of its first valid message.
     pub latencies: Latencies,
 }
 
-/// A duty that never arrived.
+/// A duty whose message never reached the chain, or a block that arrived too late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Missed {
-    /// Its slot and type.
+    /// The duty's slot and kind.
     pub duty: Duty,
     /// The validator, if it is known.
     pub validator: Option<ValidatorIndex>,
 }
 
-/// The properties of the cluster's blocks.
+/// Counts of the blocks that the cluster proposed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Blocks {
-    /// Blocks made by a builder.
+    /// The number of blinded blocks, which came from a builder.
     pub blinded: u64,
-    /// Blocks made by the beacon node.
+    /// The number of full blocks, which a beacon node built.
     pub full: u64,
-    /// Blobs in all of them.
+    /// The total number of blobs in the cluster's blocks.
     pub blobs: u64,
-    /// Blocks with the cluster's fee recipient.
+    /// The fraction of blocks with the cluster's fee recipient.
     pub fees_right: Fraction,
 }
 
-/// The duties of the completed slots.
+/// The duty totals over all completed slots of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Slots added up.
+    /// The number of slots tallied.
     pub slots: u64,
-    /// By type. Types without duties are left out.
+    /// The totals for each kind of duty. Kinds with no duties are omitted.
     pub duties: BTreeMap<DutyKind, Duties>,
     /// The cluster's blocks.
     pub blocks: Blocks,
-    /// Signatures of the sync committee in blocks.
+    /// The fraction of sync committee signatures included in blocks.
     pub sync_bits: Fraction,
-    /// The first slots with missing signatures.
+    /// The slots with missing sync committee signatures, up to `SYNC_GAPS_KEPT`.
     pub sync_gaps: Vec<(Slot, Fraction)>,
-    /// Attestations for the correct head; none if that is not known.
+    /// The fraction of attestations with the correct head, if known.
     pub right_heads: Option<Fraction>,
-    /// Attestations that depart from the chain, also the refused ones; none if that is not known.
+    /// The counts of attestations with a wrong head, target or source, including rejected ones. `None` if unknown.
     pub wrong_votes: Option<WrongVotes>,
-    /// The first missed duties. All are counted.
+    /// The missed duties, up to `MISSED_KEPT`. The counts include all of them.
     pub missed: Vec<Missed>,
     /// The number of missed duties in each slot that has any.
     pub missed_by_slot: BTreeMap<Slot, u64>,
@@ -77,12 +77,12 @@ pub struct Tally {
 }
 
 impl Duties {
-    /// Duties that never arrived.
+    /// Returns the number of expected duties that were not completed.
     pub fn missed(&self) -> u64 {
         self.expected - self.done
     }
 
-    /// Whether all arrived, and blocks include all that they can include.
+    /// Returns true if no duty was missed, and blocks included every duty that they can include.
     pub fn is_whole(&self) -> bool {
         self.missed() == 0 && self.included.is_none_or(Fraction::is_whole)
     }
@@ -105,12 +105,12 @@ impl Duties {
 }
 
 impl Tally {
-    /// Duties of all kinds that never arrived.
+    /// Returns the number of missed duties of all kinds.
     pub fn missed_count(&self) -> u64 {
         self.duties.values().map(Duties::missed).sum()
     }
 
-    /// Whether the duty is a block that has arrived, but too late.
+    /// Returns true if the duty is a proposal whose block arrived too late.
     pub(super) fn is_late_block(&self, duty: Duty) -> bool {
         duty.kind == DutyKind::Proposer && self.late_blocks.contains(&duty.slot)
     }

@@ -1,4 +1,5 @@
-//! What a run at a distance measures: the cluster's own share of the time of attestations and blocks, late blocks, and bytes.
+//! Measurements for a run with simulated latency: the delay that the cluster itself adds to attestations and blocks, late blocks, and
+//! network traffic.
 
 use std::fmt;
 
@@ -7,25 +8,26 @@ use mockchain::BeaconNode;
 
 use super::latency::Latencies;
 
-/// A block needs this part of a slot to spread to the attesters: a second of twelve.
+/// A block needs the slot duration divided by this number to propagate to attesters: one second of a 12-second slot.
 const SPREADING_PART: i64 = 12;
-/// Late blocks that the report names.
+/// The maximum number of late blocks listed in the report.
 const LATE_NAMED: usize = 16;
 
-/// The measurements of all completed slots. `Display` prints lines of the report.
+/// Latency and traffic measurements over all completed slots. `Display` prints them as lines of the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Timing {
-    /// From the moment when a quorum of running nodes had the head, or attestations were due, to their arrival.
+    /// The time until each attestation arrived, measured from when a quorum of running nodes had the head, or from when attestations were
+    /// due if that was earlier.
     pub(super) attestations: Latencies,
-    /// From the moment when the first beacon node had built a block, to the arrival of the signed one.
+    /// The time from when the first beacon node built a block until the signed block arrived.
     pub(super) blocks: Latencies,
-    /// The slots whose blocks arrived too late to spread before attestations were due, and by how many milliseconds.
+    /// The slots whose blocks arrived too late to propagate before attestations were due, and by how many milliseconds.
     pub(super) late: Vec<(Slot, i64)>,
-    /// The bytes that each node sent on its lines in an average slot; empty without lines.
+    /// The average bytes per slot that each node sent over the simulated links. Empty if links are not simulated.
     pub(super) sent_per_slot: Vec<u64>,
 }
 
-/// The moments of a slot, nanoseconds after its start.
+/// The times of a slot's events, in nanoseconds into the slot.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Moments {
     /// The beacon nodes of each node, with their faults in the slot.
@@ -37,7 +39,8 @@ pub(super) struct Moments {
 }
 
 impl Timing {
-    /// Adds a slot. `running` has the nodes that ran in it. A node has the head as soon as any of its beacon nodes can serve it.
+    /// Adds one slot's measurements. `running` lists the nodes that were up. A node has the head as soon as any of its beacon nodes can
+    /// serve it.
     pub(super) fn add(
         &mut self,
         spec: &Spec,
@@ -68,7 +71,7 @@ impl Timing {
         moments.attestations_ns.iter().for_each(|arrived_ns| self.attestations.add_ns(arrived_ns - head_ns));
     }
 
-    /// The first late blocks, one line each.
+    /// Returns one message per late block, up to `LATE_NAMED`.
     pub(super) fn problems(&self) -> impl Iterator<Item = String> {
         let line = |(slot, ms): &(Slot, i64)| {
             format!("slot {slot}: the block was {ms} ms too late to get the slot's attestations")

@@ -1,4 +1,4 @@
-//! Requests to the node, in the encodings of the recorded client.
+//! A low-level HTTP client for the node's validator API. Its headers and encodings match a recording of Lodestar.
 
 use std::time::Duration;
 
@@ -11,37 +11,37 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use url::Url;
 
-/// The `accept` header of the recorded client for answers in SSZ or JSON.
+/// The `Accept` header that Lodestar sends: SSZ preferred, JSON accepted.
 const SSZ_PREFERRED: &str = "application/octet-stream;q=1,application/json;q=0.9";
 const CONSENSUS_VERSION: &str = "eth-consensus-version";
-/// Bytes of a chunk of a body.
+/// The chunk size for request bodies.
 const CHUNK_BYTES: usize = 16 << 10;
-/// Bytes of an answer at most.
+/// The maximum response size.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
-/// The reason for which a request or a duty failed.
+/// Why a validator client's request or duty failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// The node does not answer.
+    /// The node did not respond.
     #[error("{0}")]
     Transport(#[from] reqwest::Error),
-    /// The node answers with an error.
+    /// The node responded with an error status.
     #[error("status {status}: {message}")]
     Refused {
         /// The HTTP status.
         status: u16,
-        /// The node's message, or the start of its answer.
+        /// The node's error message, or the start of its response body.
         message: String,
     },
-    /// The node's answer is invalid.
+    /// The node's response is invalid.
     #[error("unusable response: {0}")]
     InvalidResponse(String),
-    /// The client itself refuses, or cannot do it.
+    /// The validator client itself refused or was unable to perform the operation.
     #[error("the validator client declined: {0}")]
     Own(String),
 }
 
-/// The node's validator API.
+/// An HTTP client for one node's validator API.
 #[derive(Clone, Debug)]
 pub(super) struct Api {
     base: Url,
@@ -50,7 +50,7 @@ pub(super) struct Api {
 }
 
 impl Api {
-    /// The timeout is a slot in the end. `with_timeout` sets it when the duration is known.
+    /// Creates a client with a provisional timeout. `with_timeout` sets it to one slot once the slot duration is known.
     pub(super) fn new(base: Url, timeout: Duration) -> Api {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let http = reqwest::Client::builder()
@@ -61,12 +61,12 @@ impl Api {
         Api { base, http, timeout }
     }
 
-    /// The same node, with another timeout.
+    /// Returns this client with a different request timeout.
     pub(super) fn with_timeout(self, timeout: Duration) -> Api {
         Api { timeout, ..self }
     }
 
-    /// GET, the `data` of a JSON answer.
+    /// Sends a GET request and returns the `data` field of the JSON response.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         data(
             &read_response(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED))
@@ -75,12 +75,12 @@ impl Api {
         )
     }
 
-    /// GET with an answer in SSZ or JSON.
+    /// Sends a GET request and returns the raw response, which may be SSZ or JSON.
     pub(super) async fn get_any(&self, path: &str) -> Result<(Form, Bytes), Failure> {
         read_response(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED)).await
     }
 
-    /// GET of a container in SSZ or JSON.
+    /// Sends a GET request and decodes the container in the SSZ or JSON response.
     pub(super) async fn get_container<T>(
         &self,
         path: &str,
@@ -91,7 +91,7 @@ impl Api {
         container(&form, &body, from_ssz, from_json)
     }
 
-    /// GET, the `data` of a JSON answer and the block it depends on.
+    /// Sends a GET request and returns the duties in the JSON response, with their dependent root.
     pub(super) async fn get_duties<T: DeserializeOwned>(&self, path: &str) -> Result<Dependent<T>, Failure> {
         whole(
             &read_response(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED))
@@ -100,7 +100,7 @@ impl Api {
         )
     }
 
-    /// POST of JSON with an answer in SSZ or JSON.
+    /// Posts JSON and returns the raw response, which may be SSZ or JSON.
     pub(super) async fn post_for_any(
         &self,
         path: &str,
@@ -112,14 +112,14 @@ impl Api {
             .await
     }
 
-    /// POST of a signed payload without its blobs, in SSZ.
+    /// Posts a signed execution payload envelope as SSZ, without its blobs.
     pub(super) async fn submit_payload(&self, fork: &str, ssz: Vec<u8>) -> Result<(), Failure> {
         let path = "eth/v1/beacon/execution_payload_envelopes?broadcast_validation=gossip";
         let request = self.announce(path, Some(fork)).header("eth-blob-data-included", "false");
         read_response(with_body(request, "application/octet-stream", ssz)).await.map(drop)
     }
 
-    /// POST of JSON, the `data` of a JSON answer.
+    /// Posts JSON and returns the `data` field of the JSON response.
     pub(super) async fn post_for_data<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -128,7 +128,7 @@ impl Api {
         data(&self.post(path, body).await?)
     }
 
-    /// POST of JSON, the `data` of a JSON answer and the block it depends on.
+    /// Posts JSON and returns the duties in the JSON response, with their dependent root.
     pub(super) async fn post_for_duties<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -142,7 +142,7 @@ impl Api {
         Ok(read_response(with_body(request, "application/json", json(body)?)).await?.1)
     }
 
-    /// POST of JSON. Ignores the answer's body.
+    /// Posts JSON and ignores the response body.
     pub(super) async fn submit_json(
         &self,
         path: &str,
@@ -153,7 +153,7 @@ impl Api {
         read_response(with_body(request, "application/json", json(body)?)).await.map(drop)
     }
 
-    /// POST of SSZ. Ignores the answer's body.
+    /// Posts SSZ and ignores the response body.
     pub(super) async fn submit_ssz(
         &self,
         path: &str,
@@ -164,7 +164,7 @@ impl Api {
         read_response(with_body(request, "application/octet-stream", body)).await.map(drop)
     }
 
-    /// GET of a stream that stays open.
+    /// Opens a server-sent event stream.
     pub(super) async fn stream(&self, path: &str) -> Result<Response, Failure> {
         let request = self.http.get(self.url(path)).header("accept", "text/event-stream");
         Ok(request.header("cache-control", "no-cache").send().await?.error_for_status()?)
@@ -194,7 +194,7 @@ pub(super) struct Dependent<T> {
     pub(super) data: T,
 }
 
-/// How an answer is encoded.
+/// The format of a response body, according to its headers.
 #[derive(Clone, Debug)]
 pub(super) struct Form {
     pub(super) is_ssz: bool,
@@ -202,7 +202,7 @@ pub(super) struct Form {
     pub(super) is_blinded: bool,
 }
 
-/// A body in chunks, without its length, as the recorded client sends it.
+/// Attaches a body using chunked encoding with no `Content-Length`, as Lodestar does.
 fn with_body(request: RequestBuilder, content_type: &str, body: Vec<u8>) -> RequestBuilder {
     let chunks: Vec<Result<Bytes, std::io::Error>> =
         body.chunks(CHUNK_BYTES).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
@@ -235,7 +235,7 @@ async fn read_response(request: RequestBuilder) -> Result<(Form, Bytes), Failure
     Err(Failure::Refused { status: status.as_u16(), message })
 }
 
-/// The container in an answer.
+/// Decodes the container in a response body, from SSZ or JSON according to `form`.
 pub(super) fn container<T>(
     form: &Form,
     body: &[u8],
@@ -246,7 +246,7 @@ pub(super) fn container<T>(
     container.map_err(|why| Failure::InvalidResponse(why.to_string()))
 }
 
-/// The `data` of a JSON answer, as it is written there.
+/// Returns the unparsed `data` field of a JSON response.
 fn raw_data(body: &[u8]) -> Result<&[u8], Failure> {
     #[derive(serde::Deserialize)]
     struct Data<'a> {
@@ -258,7 +258,7 @@ fn raw_data(body: &[u8]) -> Result<&[u8], Failure> {
     Ok(response.data.get().as_bytes())
 }
 
-/// The `data` of a JSON answer.
+/// Parses the `data` field of a JSON response.
 fn data<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     #[derive(serde::Deserialize)]
     struct Data<T> {
@@ -267,7 +267,7 @@ fn data<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     whole(body).map(|response: Data<T>| response.data)
 }
 
-/// A JSON answer.
+/// Parses an entire JSON response.
 fn whole<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     serde_json::from_slice(body).map_err(|why| Failure::InvalidResponse(why.to_string()))
 }

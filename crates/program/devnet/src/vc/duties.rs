@@ -16,7 +16,7 @@ use validator_client::Attesters;
 use super::api::{Dependent, Failure};
 use super::{Session, registering};
 
-/// Sends the requests of every slot and epoch, from a slot on. Never returns.
+/// Sends the client's per-slot and per-epoch requests, starting at slot `first`. Never returns.
 pub(super) async fn follow_slots(session: Arc<Session>, first: Slot) {
     let (spec, clock) = (&session.spec, &session.clock);
     let mut tasks = JoinSet::new();
@@ -31,7 +31,7 @@ pub(super) async fn follow_slots(session: Arc<Session>, first: Slot) {
     }
 }
 
-/// The requests of a slot.
+/// Sends one slot's routine requests: sync status and proposer duties.
 async fn run_slot(session: Arc<Session>, slot: Slot) {
     let epoch = session.spec.epoch_of(slot);
     let syncing = session.node.api.get::<Value>("eth/v1/node/syncing").await;
@@ -43,14 +43,14 @@ async fn run_slot(session: Arc<Session>, slot: Slot) {
     }
 }
 
-/// The requests of a new epoch. In its other slots, only those that have failed so far.
+/// Sends the per-epoch requests. If `begins` is false (not the epoch's first slot), only retries those that have failed so far.
 async fn run_epoch(session: Arc<Session>, epoch: Epoch, begins: bool) {
     report("duties", fetch_duties(&session, epoch, begins).await);
     follow_up(session, epoch, begins).await;
 }
 
-/// Fetches the duties of an epoch and the next, and those of the next sync committee. After the start of the epoch,
-/// only the missing ones.
+/// Fetches the duties for this epoch and the next, and for the current and next sync committee periods. If `begins` is false, fetches only
+/// the missing ones.
 pub(super) async fn fetch_duties(session: &Session, epoch: Epoch, begins: bool) -> Result<(), Failure> {
     let duties = session.client.duties();
     for epoch in [epoch, Epoch(epoch.0 + 1)] {
@@ -70,7 +70,7 @@ pub(super) async fn fetch_duties(session: &Session, epoch: Epoch, begins: bool) 
     Ok(())
 }
 
-/// Fetches attester duties again when a head has another dependent root. Never returns.
+/// Refetches attester duties whenever a head event has a new dependent root. Never returns.
 pub(super) async fn follow_heads(session: Arc<Session>) {
     let mut heads = session.client.heads();
     // The sender lives as long as the session.
@@ -113,8 +113,8 @@ pub(super) async fn follow_up(session: Arc<Session>, epoch: Epoch, begins: bool)
     join(select(epoch), select(Epoch(epoch.0 + 1))).await;
 }
 
-/// Has the selection proofs combined, and subscribes the aggregators. The node answers after a threshold of clients has
-/// asked.
+/// Gets the combined selection proofs from the node, then sends the subnet subscriptions. The node responds once a threshold of clients has
+/// sent its partial proofs.
 async fn select(session: &Arc<Session>, epoch: Epoch) {
     report(
         "selections",
@@ -123,7 +123,7 @@ async fn select(session: &Arc<Session>, epoch: Epoch) {
     report("subscriptions", subscribe(session, epoch).await);
 }
 
-/// Keeps only the duties of the client's own keys.
+/// Fetches and stores the epoch's attester duties for the client's own keys.
 async fn fetch_attesters(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     let path = format!("eth/v1/validator/duties/attester/{epoch}");
     let response = session.node.api.post_for_duties(&path, &indices(session)).await?;
@@ -134,7 +134,7 @@ async fn fetch_attesters(session: &Session, epoch: Epoch) -> Result<(), Failure>
     Ok(())
 }
 
-/// As [`fetch_attesters`].
+/// Fetches and stores the epoch's proposer duties for the client's own keys.
 pub(super) async fn fetch_proposers(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     let path = format!("eth/v1/validator/duties/proposer/{epoch}");
     let mut duties: Vec<ProposerDuty> = session.node.api.get(&path).await?;
@@ -144,7 +144,7 @@ pub(super) async fn fetch_proposers(session: &Session, epoch: Epoch) -> Result<(
     Ok(())
 }
 
-/// As [`fetch_attesters`].
+/// Fetches and stores the epoch's payload timeliness committee duties for the client's own keys.
 async fn fetch_payload_committee(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     let path = format!("eth/v1/validator/duties/ptc/{epoch}");
     let mut duties: Vec<PtcDuty> = session.node.api.post_for_data(&path, &indices(session)).await?;
@@ -154,7 +154,8 @@ async fn fetch_payload_committee(session: &Session, epoch: Epoch) -> Result<(), 
     Ok(())
 }
 
-/// Asks for the fee recipient in the slots of an epoch that have not begun. Since Gloas that replaces preparations.
+/// Submits proposer preferences (fee recipient and gas limit) for the epoch's remaining slots. From Gloas on, they replace
+/// `prepare_beacon_proposer`.
 async fn prefer(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     if session.spec.fork_at(epoch) < Fork::Gloas {
         return Ok(());
@@ -181,7 +182,7 @@ async fn prefer(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     Ok(())
 }
 
-/// As [`fetch_attesters`], for the epoch's sync committee period.
+/// Fetches and stores the client's sync committee duties for the period that contains this epoch.
 async fn fetch_sync(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     let path = format!("eth/v1/validator/duties/sync/{epoch}");
     let mut duties: Vec<SyncDuty> = session.node.api.post_for_data(&path, &indices(session)).await?;
@@ -203,7 +204,7 @@ async fn announce(session: &Arc<Session>) {
     }
 }
 
-/// Subscribes to the subnets of the duties.
+/// Subscribes to the attestation subnets for the epoch's duties.
 async fn subscribe(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     let duties = session.client.duties().attesters(epoch).unwrap_or_default().duties;
     let subscription = |duty: AttesterDuty| {
@@ -242,7 +243,7 @@ fn indices(session: &Session) -> Vec<ValidatorIndex> {
     session.client.duties().validators().into_keys().collect()
 }
 
-/// Only logs failures: the report of the run shows missed duties.
+/// Logs a failed request. Nothing more is needed, because the run's report shows any missed duties.
 fn report(what: &str, result: Result<(), Failure>) {
     if let Err(why) = result {
         tracing::debug!(topic = "vc", what, %why, "Request failed");

@@ -1,4 +1,4 @@
-//! Reads head events.
+//! Follows the node's `head` event stream and passes each new head to the validator client.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use validator_client::Head;
 use super::api::Failure;
 use super::{RETRY_DELAY, Session};
 
-/// Bytes of an event at most.
+/// The maximum size of one event.
 const EVENT_BYTES: usize = 64 << 10;
 
 /// A head event.
@@ -25,7 +25,7 @@ struct HeadEvent {
     execution_optimistic: bool,
 }
 
-/// Reads events until the client stops. Reopens a stream that ends.
+/// Reads head events until the client stops, reopening the stream whenever it ends.
 pub(super) async fn follow(session: Arc<Session>) {
     loop {
         if let Err(why) = listen(&session).await {
@@ -53,7 +53,7 @@ async fn listen(session: &Session) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The head in an event; none in other events and comments.
+/// Parses a server-sent event. Returns `None` for comments and for events other than `head`.
 fn head_in(event: &[u8]) -> Option<Head> {
     let text = std::str::from_utf8(event).ok()?;
     let field = |name: &str| text.lines().find_map(|line| Some(line.strip_prefix(name)?.trim_start()));

@@ -1,4 +1,4 @@
-//! Voluntary exits.
+//! Signs and submits voluntary exits for the devnet's validator client.
 
 use std::time::{Duration, Instant};
 

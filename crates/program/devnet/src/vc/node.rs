@@ -1,4 +1,4 @@
-//! Sends the client's requests to its node over HTTP.
+//! The validator client's backend, which sends its requests to the node over HTTP.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use serde_json::value::RawValue;
 use super::api::{Api, Failure, Form, container};
 use super::unsigned_data::{Kind, UnsignedDataLog};
 
-/// A node behind HTTP.
+/// The validator client's connection to its node's HTTP validator API.
 #[derive(Clone, Debug)]
 pub(super) struct HttpNode {
     pub(super) api: Api,
@@ -30,7 +30,7 @@ pub(super) struct HttpNode {
     pub(super) builder: bool,
     pub(super) fee_recipient: Address,
     pub(super) unsigned_data: Arc<UnsignedDataLog>,
-    /// The payload that the client signs at the moment, to hand it in whole.
+    /// The payload envelope that is currently being signed, kept so that it can be submitted with its signature.
     pub(super) payload: Arc<Mutex<Option<ExecutionPayloadEnvelope>>>,
 }
 
@@ -39,7 +39,7 @@ impl HttpNode {
         self.spec.fork_at(self.spec.epoch_of(slot)).name()
     }
 
-    /// Submits a list. The node's answer is for the whole list.
+    /// Submits a list of messages. The node responds once for the whole list, so every item gets the same result.
     async fn submit(
         &self,
         path: &str,
@@ -67,7 +67,7 @@ impl HttpNode {
         self.read_block(&form, &body)
     }
 
-    /// Asks for the block alone. Its payload stays with the node until it is signed.
+    /// Fetches a Gloas block without its payload, which stays with the node until the block is signed.
     async fn fetch_block_v4(&self, request: ProposalRequest) -> Result<Proposal, Failure> {
         let ProposalRequest { slot, randao_reveal } = request;
         let path =
@@ -222,7 +222,7 @@ impl Backend for HttpNode {
         self.submit("eth/v1/beacon/pool/sync_committees", None, &items).await
     }
 
-    /// With whole keys the proofs are complete.
+    /// Exchanges partial selection proofs for combined ones. Proofs made with full keys are already complete and are returned unchanged.
     async fn committee_selections(
         &self,
         items: Vec<BeaconCommitteeSelection>,

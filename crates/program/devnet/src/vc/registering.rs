@@ -1,4 +1,4 @@
-//! Registrations with builders.
+//! Signs and submits builder registrations for the devnet's validator client.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,12 +9,12 @@ use eth::{Container, PublicKeyBytes, SignedValidatorRegistration, ValidatorRegis
 use super::Session;
 use super::api::Failure;
 
-/// The gas limit that proposers ask for.
+/// The gas limit in builder registrations and proposer preferences.
 pub(super) const GAS_LIMIT: u64 = 60_000_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Registers every validator with the client's key. A builder cannot use registrations of key shares, so the node sends
-/// its own.
+/// Submits a builder registration for every validator, signed with the client's key. Builders cannot use registrations signed with key
+/// shares, so the node sends its own instead.
 pub(super) async fn register(session: &Arc<Session>) -> Result<(), Failure> {
     let (timestamp, fee_recipient) = (session.unix_now(), session.node.fee_recipient);
     let message = |pubkey: PublicKeyBytes| ValidatorRegistration {

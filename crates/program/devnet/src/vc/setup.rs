@@ -1,4 +1,4 @@
-//! Loads the chain's configuration and the validators.
+//! Startup of the devnet's validator client: loads the chain's configuration and the validators.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use super::api::{Api, Failure};
 use super::node::HttpNode;
 use super::{RETRY_DELAY, Session, ValidatorClientConfig, duties};
 
-/// The timeout until the slot duration is known.
+/// The request timeout to use until the slot duration is known.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Loads the chain's configuration. Retries until the node answers.
+/// Loads the chain's configuration and creates the session. Retries until the node responds.
 pub(super) async fn start(config: ValidatorClientConfig) -> Session {
     let api = Api::new(config.node, FIRST_TIMEOUT);
     let spec = retry("genesis and spec", || spec(&api)).await;
@@ -121,7 +121,7 @@ struct KnownKey {
     pubkey: PublicKeyBytes,
 }
 
-/// The chain's clock as the validator client's.
+/// Adapts the chain's clock to the validator client's `Clock` trait.
 #[derive(Debug)]
 struct ChainClock(Clock);
 

@@ -1,14 +1,14 @@
-//! Checks that all clients receive the same data to sign.
+//! Checks that all validator clients in a cluster receive the same data to sign.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{CommitteeIndex, Root, Slot, SubcommitteeIndex};
 use parking_lot::Mutex;
 
-/// Roots kept: those of some hundred slots.
+/// The maximum number of duties whose roots are kept, enough for a few hundred slots.
 const ROOTS_KEPT: usize = 8192;
 
-/// The type of the data.
+/// The kind of data that a validator client received to sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// Attestation data.
@@ -17,26 +17,26 @@ pub enum Kind {
     Block,
     /// A committee's aggregate.
     Aggregate(CommitteeIndex),
-    /// The head, for a sync committee message. It needs no consensus, so clients that receive a block too late may
-    /// differ.
+    /// The head block root for a sync committee message. It does not go through consensus, so a client that sees a block late may have a
+    /// different one.
     Head,
     /// A subcommittee's contribution.
     Contribution(SubcommitteeIndex),
     /// The payload of a block (Gloas).
     Payload,
-    /// The payload committee's vote (Gloas).
+    /// Payload attestation data (Gloas).
     PayloadVote,
 }
 
-/// The data that the clients of a cluster were asked to sign, by slot. Different roots for one duty are a fault of the
-/// cluster, even if its slashing ledger prevents the signature.
+/// A log of the data that a cluster's validator clients received to sign, by slot. Different roots for one duty indicate a fault in the
+/// cluster, even if the ledger prevents the signature.
 #[derive(Debug, Default)]
 pub struct UnsignedDataLog {
     roots: Mutex<BTreeMap<(Slot, Kind), BTreeSet<Root>>>,
 }
 
 impl UnsignedDataLog {
-    /// Records that a client was asked to sign this.
+    /// Records that a client received data with this root to sign.
     pub fn note(&self, slot: Slot, kind: Kind, root: Root) {
         let mut roots = self.roots.lock();
         roots.entry((slot, kind)).or_default().insert(root);

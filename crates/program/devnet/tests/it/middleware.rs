@@ -1,5 +1,5 @@
-//! A proxy in place of a node. It answers selections with the same proofs, since those of whole keys are complete. It
-//! forwards all other requests to the chain, and records all requests.
+//! A proxy that stands in for a node. It echoes selection proofs back, since proofs made with full keys are already complete. It forwards
+//! all other requests to the chain, and records every request.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

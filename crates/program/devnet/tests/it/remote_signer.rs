@@ -287,7 +287,7 @@ async fn a_signer_does_wrong_what_it_is_configured_to() {
     assert_eq!(server.tallies()["AGGREGATE_AND_PROOF"].signed, 1);
 }
 
-/// Sends a body for the first share, and returns the answer's status and text.
+/// Posts a signing request for the first key share, and returns the response's status and body.
 async fn post(lock: &Lock, server: &SigningServer, accept: &str, body: &Value) -> (u16, String) {
     let url = format!("{}api/v1/eth2/sign/{}", server.url(), lock.validators[0].1);
     let _ = ring::default_provider().install_default();

@@ -1,28 +1,28 @@
-//! The arithmetic of an uplink that several connections share. It has no clock: callers pass the time.
+//! Models a bandwidth-limited uplink that several connections share. It has no clock: callers pass in the time.
 
 use std::time::{Duration, Instant};
 
-/// A connection sends so much at once as the uplink carries in this time.
+/// The length of one turn on the uplink. A connection sends at most this much transmission time in one chunk.
 const TURN: Duration = Duration::from_millis(2);
-/// The bytes of a turn: from one packet to what is read from a socket at once.
+/// The minimum and maximum chunk size per turn: from one packet to one full socket read.
 const TURN_BYTES: (u64, u64) = (1460, 64 << 10);
-/// The queue in front of the uplink, as in a good home router. It also keeps the uplink busy while a connection's thread wakes up.
+/// The depth of the uplink's queue, similar to a good home router's. It also keeps the uplink busy while a connection's thread wakes up.
 const QUEUE: Duration = Duration::from_millis(10);
 
-/// A node's uplink.
+/// A node's simulated uplink, which all its connections share.
 pub(super) struct Uplink {
-    /// None if it has no limit.
+    /// The bandwidth in Mbit/s, or `None` if it is unlimited.
     mbit: Option<u32>,
-    /// When it has sent all that is in its queue.
+    /// The time at which the queue will be empty.
     free: Instant,
 }
 
-/// The times of some bytes on the uplink.
+/// The schedule for one chunk of bytes on the uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Turn {
-    /// When the last of them has left.
+    /// When the chunk's last byte leaves the uplink.
     pub(super) left: Instant,
-    /// When the connection may add more. Since each waits for this, connections take turns.
+    /// When the connection may queue its next chunk. Every connection waits for this, so they take turns.
     pub(super) next: Instant,
 }
 
@@ -31,14 +31,14 @@ impl Uplink {
         Uplink { mbit, free: now }
     }
 
-    /// The most bytes of one turn.
+    /// Returns the maximum number of bytes that a connection may send in one turn.
     pub(super) fn turn_bytes(&self) -> usize {
         let (least, most) = TURN_BYTES;
         let bytes = |mbit| (u64::from(mbit) * TURN.as_micros() as u64 / 8).clamp(least, most);
         self.mbit.map_or(most, bytes) as usize
     }
 
-    /// Adds bytes to the queue.
+    /// Queues a chunk of `bytes` bytes and returns its schedule.
     pub(super) fn send(&mut self, now: Instant, bytes: usize) -> Turn {
         let takes_ns = self.mbit.map_or(0, |mbit| bytes as u64 * 8000 / u64::from(mbit));
         self.free = self.free.max(now) + Duration::from_nanos(takes_ns);

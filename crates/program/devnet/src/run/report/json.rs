@@ -1,4 +1,4 @@
-//! The report for programs.
+//! The JSON format of the devnet's report.
 
 use serde_json::{Map, Value, json};
 
@@ -7,7 +7,7 @@ use super::super::load::Load;
 use super::{ROWS, Report};
 
 impl Report {
-    /// The figures of the table as JSON. What was not measured is null.
+    /// Returns the report's figures as JSON. Values that were not measured are null.
     pub fn to_json(&self) -> Value {
         let row = |(kind, name): &(_, &str)| {
             let duties = self.tally.duties.get(kind)?;
