@@ -1,4 +1,4 @@
-//! This node's part in a key ceremony, or in the change of a running cluster.
+//! Runs this node's side of a key ceremony, for a new cluster or for a change to a running one.
 //!
 //! ```text
 //!   peers ──► net::ceremony::Host ──Event──► JournaledCeremony ──► custody::KeyCeremony    ──Output──► Host ──► peers
@@ -6,10 +6,9 @@
 //!                                                                        └─ Promise ─► LedgerControl ──► slashing ledger
 //! ```
 //!
-//! The ceremony acts on an input only when the journal has it on disk. A node that is killed resumes where it was, sends the
-//! same messages again, and the ceremony continues. Each node signs the cluster lock after its shares are on disk, so a lock
-//! with all signatures proves that every operator has its shares. At worst, a node that missed the end needs a copy of the lock
-//! from another operator ([`Options::finished_lock`]).
+//! The ceremony acts on an input only after the journal has it on disk. A node that is killed resumes where it left off and sends the same
+//! messages again. Each node signs the cluster lock after its shares are on disk, so a fully signed lock proves that every operator has its
+//! shares. At worst, a node that missed the end needs a copy of the lock from another operator ([`Options::finished_lock`]).
 
 mod call_off;
 mod event_loop;
@@ -51,21 +50,21 @@ use crate::Error;
 /// How long the node stays connected at the end, so that its peers receive the last messages.
 const LINGER: Duration = Duration::from_secs(10);
 
-/// How long a node waits for other operators at one step of a set-up or a ceremony.
+/// How long a node waits for other operators at each step of cluster setup or of a ceremony.
 pub const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// A ceremony in a subprotocol ends without keys if the new lock is not signed so many epochs before the old shares stop. Operators need
-/// that time to bring the new keystores to what signs, or to withdraw the promise.
+/// A ceremony in a running cluster aborts unless the new lock is signed this many epochs before the old shares expire. Operators need that
+/// time to move the new keystores to their signers, or to withdraw the ledger's promise to stop signing.
 pub const SPARE_EPOCHS: u64 = 2;
 
-/// What the operator sets for a ceremony.
+/// This node's configuration for a ceremony.
 #[derive(Clone)]
 pub struct Options {
-    /// What the ceremony makes, and the operators that take part.
+    /// What the ceremony creates, and which operators take part.
     pub plan: Plan,
-    /// The journal. It exists until the ceremony is over.
+    /// The path of the journal, which exists until the ceremony is over.
     pub journal_file: PathBuf,
-    /// The directory for the result. It must not exist, or be empty.
+    /// The directory for the ceremony's output. It must be empty or not exist.
     pub output_directory: PathBuf,
     /// How strongly keystores are encrypted.
     pub protection: Protection,
@@ -75,43 +74,44 @@ pub struct Options {
     pub charon_version: CharonVersion,
     /// This node's name among its peers.
     pub nickname: String,
-    /// The addresses to listen on for peers; empty: outgoing connections only.
+    /// The addresses to listen on for peers. If empty, the node only makes outgoing connections.
     pub p2p_tcp_addresses: Vec<SocketAddr>,
-    /// The addresses under which peers reach this node, where they differ.
+    /// The addresses at which peers reach this node, if they differ from the listen addresses.
     pub p2p_external: Vec<String>,
-    /// P2P relays through which peers meet that cannot connect directly.
+    /// P2P relays for peers that cannot connect directly.
     pub p2p_relays: Vec<RelaySource>,
-    /// Addresses of peers that replace those in their records.
+    /// Peer addresses that override those in the peers' node records.
     pub p2p_peers: Vec<PeerAddress>,
-    /// The keys of the invitations with which the operators joined. A connection with one of them ends the ceremony.
+    /// The public keys of the invitations that the operators joined with. A connection that uses one of these keys aborts the ceremony.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
-    /// The finished lock of another operator, for a node that missed the end when the others are gone.
+    /// Another operator's copy of the finished lock. Used if this node missed the end of the ceremony and its peers have left.
     pub finished_lock: Option<Lock>,
     /// The slashing ledger of this node's old shares, which expire when the new ones begin.
     pub ledger: Option<LedgerControl>,
-    /// The changed fee recipients of a running cluster, which the new directory gets too.
+    /// A running cluster's fee recipient overrides, which are carried over to the output directory.
     pub fee_files: Option<FeeFiles>,
-    /// Slots per epoch of the chain: new shares begin with an epoch.
+    /// The chain's slots per epoch. Needed because new shares take effect at an epoch boundary.
     pub slots_per_epoch: u64,
-    /// How long to wait at one stage. After that the node stops, and can resume.
+    /// How long to wait at each stage. After that the node stops, and can resume later.
     pub timeout: Duration,
 }
 
-/// Makes a ceremony run over the connections of a running cluster.
+/// Settings for running a ceremony over the existing connections of a running cluster.
 pub struct InSubprotocol {
     /// The subprotocol, which is named by [`subprotocol_name`].
     pub subprotocol: net::Subprotocol,
-    /// Ends the ceremony and withdraws the ledger's promise, unless this node has signed the lock.
+    /// Cancelling this token aborts the ceremony and withdraws the ledger's promise to stop signing, unless this node has signed the lock.
     pub call_off: CancellationToken,
 }
 
-/// The subprotocol of the ceremony that carries out this suggestion. Nodes that have agreed on another one do not meet in it.
+/// Returns the subprotocol name for the ceremony that executes `suggestion`. It includes the ID, so nodes that approved different
+/// suggestions never end up in the same ceremony.
 pub fn subprotocol_name(suggestion: reconfiguration::Id) -> String {
     format!("ceremony/{}", suggestion.hex())
 }
 
-/// The network of a chain, so that all operators of a change get the same without flags. A change makes no use of the chain ID
-/// or the version of exits.
+/// Derives the network from the chain's genesis, so that all operators in a cluster change get the same one without setting flags. For an
+/// unknown chain, the chain ID and the exit fork version are placeholders, because a change does not use them.
 pub fn network_of_chain(genesis_fork_version: eth::Version, genesis_time: u64) -> cluster::Network {
     cluster::Network::from_fork_version(genesis_fork_version).unwrap_or(cluster::Network {
         name: "custom".into(),
@@ -122,49 +122,49 @@ pub fn network_of_chain(genesis_fork_version: eth::Version, genesis_time: u64) -
     })
 }
 
-/// What is shown to the operator during a ceremony.
+/// A progress update that is shown to the operator during a ceremony.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// The ceremony has reached a stage, or waits for other peers than before.
+    /// The ceremony has reached a new stage, or the set of peers that it is waiting for has changed.
     Waiting {
         /// The stage.
         stage: Stage,
-        /// The operators that are missing; empty while this node works.
+        /// The operators that this node is waiting for. Empty while this node itself is working.
         missing: Vec<OperatorName>,
     },
-    /// Not all operators have come, for a while now.
+    /// Some operators have still not connected after a while.
     StillWaiting {
         /// When this node stops waiting, in Unix seconds.
         until: u64,
     },
     /// A peer refuses to take part with this node.
     Refused {
-        /// The peer.
+        /// The peer that refused.
         peer: OperatorName,
-        /// Its reason.
+        /// The reason that the peer gave.
         why: String,
     },
-    /// This node was stopped after it stored its part. Other operators may still need it.
+    /// This node was stopped after it stored its key shares. Other operators may still need it to be online.
     LeftEarly,
-    /// The new directory may lack a change of fee recipients. The text names the cause and the remedy.
+    /// The output directory may be missing a fee recipient change. The text gives the cause and the fix.
     FeesInDoubt(String),
-    /// A peer has given up. This node continues: it has signed the lock, and another operator may have the finished one.
+    /// A peer has aborted. This node continues, because it has signed the lock and another operator may have the finished lock.
     GaveUp {
         /// Whether this node has the finished lock.
         is_finished: bool,
-        /// The peer.
+        /// The peer that aborted.
         peer: OperatorName,
-        /// Its reason.
+        /// The reason that the peer gave.
         why: String,
     },
 }
 
-/// Takes part in a ceremony until it is over. Returns the lock, which is on disk with this node's shares. An operator that leaves
-/// the cluster gets `None`.
+/// Takes part in a ceremony until it is over. Returns the lock, which is on disk with this node's shares, or `None` if this operator is
+/// leaving the cluster.
 ///
 /// # Errors
-/// The ceremony failed, and no operator gets keys; or this node cannot take part, or was stopped. A stopped node resumes at the
-/// next call.
+/// Fails if the ceremony failed and no operator gets keys, if this node cannot take part, or if it was stopped. A stopped node resumes on
+/// the next call.
 pub async fn run(
     options: Options,
     report: &mut (dyn FnMut(Progress) + Send),
@@ -173,10 +173,10 @@ pub async fn run(
     take_part(options, None, CancellationToken::new(), report, stop).await
 }
 
-/// Like [`run`], in a subprotocol of a running cluster.
+/// Runs a ceremony like [`run`], but over the connections of a running cluster.
 ///
 /// # Errors
-/// As [`run`].
+/// The same as [`run`].
 pub async fn in_subprotocol(
     options: Options,
     InSubprotocol { subprotocol, call_off }: InSubprotocol,
@@ -253,7 +253,7 @@ async fn take_part(
     ended
 }
 
-/// Deletes the journal of a ceremony that still waits for its operators, and so has made no key material. Any other journal stays.
+/// Deletes the journal if its ceremony is still waiting for operators to connect, and so has created no key material. Otherwise keeps it.
 ///
 /// # Errors
 /// The journal cannot be read or deleted.
@@ -267,7 +267,7 @@ pub fn drop_journal_without_keys(options: &Options) -> Result<(), Error> {
     if ceremony.waiting().stage == Stage::Gathering { ceremony.delete_journal() } else { Ok(()) }
 }
 
-/// Refuses a ledger that cannot do its part. The ceremony would ask it only when all operators have come.
+/// Checks up front that the ledger is usable for this ceremony. The ceremony itself would only query it after all operators have connected.
 async fn require_ledger(options: &Options) -> Result<(), Error> {
     let Some(ledger) = &options.ledger else { return Ok(()) };
     let plan = &options.plan;
@@ -280,7 +280,7 @@ async fn require_ledger(options: &Options) -> Result<(), Error> {
     Ok(())
 }
 
-/// Refuses to wait for peers that can neither connect to this node nor be dialled.
+/// Fails if this node can neither accept connections nor dial any peer, because waiting for peers would be pointless.
 fn require_reachable_peer(config: &net::ceremony::Config) -> Result<(), Error> {
     let can_call =
         config.host.peers.iter().any(|peer| peer.index != config.host.me && !peer.addresses.is_empty());
@@ -295,7 +295,7 @@ fn require_reachable_peer(config: &net::ceremony::Config) -> Result<(), Error> {
     Err(Error::Setting { flag: "--p2p-tcp-address", why })
 }
 
-/// Refuses an output directory that is not free, unless an earlier run of this ceremony wrote it.
+/// Fails if the output directory is already in use, unless an earlier run of this ceremony wrote it.
 fn require_free_output(options: &Options) -> Result<(), Error> {
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     if absolute(&options.journal_file).starts_with(absolute(&options.output_directory)) {
@@ -326,7 +326,7 @@ fn network(options: &Options) -> Result<net::ceremony::Config, Error> {
     })
 }
 
-/// The network of a ceremony among Phalanx nodes.
+/// Builds the P2P configuration for a ceremony among Phalanx nodes.
 pub(crate) fn network_of(
     plan: &Plan,
     (listen, external): (&[SocketAddr], &[String]),

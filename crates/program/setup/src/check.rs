@@ -1,4 +1,4 @@
-//! Probes everything that a node needs, before it starts or while it runs. [`diagnosis::probes`] judges the results.
+//! Probes everything that a node depends on, before it starts or while it runs. [`diagnosis::probes`] assesses the results.
 
 mod beacon_nodes;
 mod builders;
@@ -29,55 +29,55 @@ use url::Url;
 use crate::gloas::test_execution_client;
 use crate::monitoring::{fetch_status, fetch_title, metrics};
 
-/// The part of a node's configuration that is examined.
+/// The part of a node's configuration that `phalanx check` examines.
 ///
-/// It has no `Debug`, because addresses and headers of beacon nodes may contain secrets.
+/// It does not implement `Debug`, because beacon node URLs and headers may contain secrets.
 pub struct Config {
-    /// The lock, the key and the slashing ledger.
+    /// The locations of the cluster lock, the node key and the slashing ledger.
     pub files: MembershipConfig,
-    /// The changed fee recipients.
+    /// The file of fee recipient overrides.
     pub overrides_file: PathBuf,
     /// Beacon nodes, in order of preference.
     pub beacon_node_endpoints: Vec<Url>,
-    /// Beacon nodes for when those fail. They are not believed about the chain's constants and forks.
+    /// Beacon nodes to use when the primary ones fail. They are not trusted for the chain's constants and forks.
     pub fallback_beacon_node_endpoints: Vec<Url>,
     /// Beacon nodes with a rate limit.
     pub spare_beacon_node_endpoints: Vec<Url>,
-    /// Headers for beacon nodes.
+    /// HTTP headers to send to beacon nodes.
     pub beacon_node_headers: Vec<(String, String)>,
-    /// Longest wait for one beacon node's answer.
+    /// The timeout for a request to one beacon node.
     pub beacon_node_timeout: Duration,
     /// The directory of this node's keystores, if the node signs with its own key shares.
     pub validator_keys_dir: Option<PathBuf>,
     /// The passphrase of keystores that have no password file.
     pub validator_keys_passphrase: Option<custody::Passphrase>,
-    /// Remote signers that have this node's key shares, or a part of them.
+    /// Remote signers that hold some or all of this node's key shares.
     pub remote_signers: Vec<RemoteSignerConfig>,
     /// The length of a doppelganger check in epochs, or zero for no check.
     pub doppelganger_epochs: u64,
-    /// The address of metrics and health.
+    /// The address of the metrics and health endpoints.
     pub monitoring_address: SocketAddr,
-    /// The addresses to listen on for peers; empty: outgoing connections only.
+    /// The addresses to listen on for peers. If empty, the node only makes outgoing connections.
     pub p2p_tcp_addresses: Vec<SocketAddr>,
     /// The addresses to listen on for peers over QUIC.
     pub p2p_udp_addresses: Vec<SocketAddr>,
-    /// Addresses of peers that replace those in the lock.
+    /// Peer addresses that override those in the lock.
     pub p2p_peers: Vec<PeerAddress>,
     /// Whether to accept blocks from builders.
     pub builder_api: bool,
-    /// The builders that this operator's settings name, beside the cluster's list.
+    /// The builders that this operator has configured, in addition to the cluster's builder list.
     pub own_builders: Vec<cluster::builders::Builder>,
-    /// The JSON-RPC server through which the node checks the promises of builders.
+    /// The execution client's JSON-RPC endpoint, which the node uses to check the payments that builders promise.
     pub execution_node: Option<Url>,
-    /// What this node calls all nodes, in the lock's order; empty: names that follow from their keys.
+    /// Local names for all nodes, in the lock's order. If empty, the names are derived from the nodes' keys.
     pub peer_names: Vec<String>,
-    /// Whether a start with these settings would be confined.
+    /// Whether the node would be sandboxed if it started with these settings.
     pub confinement: Confinement,
     /// This machine's uplink in Mbit/s. Nodes have no protocol to measure it.
     pub uplink_mbit: Option<u32>,
 }
 
-/// Examines the machine, the beacon nodes and builders, the node's files, what signs, the peers, and whether blocks will be in time.
+/// Checks the machine, the beacon nodes and builders, the node's files, the signers, the peers, and whether blocks will be on time.
 pub async fn check(config: &Config) -> Vec<Finding> {
     match Membership::load(&config.files) {
         Ok(membership) if config.files.data.node_state().has_left(membership.lock.lock_hash) => {
@@ -161,7 +161,7 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
     }
 }
 
-/// `None` if nothing answers at the monitoring address, or another node.
+/// Fetches the running node's metrics and status. Returns `None` if nothing responds at the monitoring address, or if another node does.
 async fn query_running_node(config: &Config, membership: &Membership) -> Option<RunningNode> {
     let address = config.monitoring_address;
     let names = peers::names(&membership.lock.operators().ok()?, &config.peer_names);

@@ -1,4 +1,4 @@
-//! Errors of the work before a node runs. Each message says what failed and what to do.
+//! Errors from the setup tasks that precede running a node. Each message says what failed and what to do.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub enum Error {
     Beacon(#[from] beacon::Error),
     /// A validator client does not accept keystores.
     KeyManager {
-        /// The address, without secrets.
+        /// The keymanager's URL, with secrets removed.
         address: String,
         /// The cause.
         why: String,
@@ -39,7 +39,7 @@ pub enum Error {
     CeremonyUnsettled {
         /// The peers at fault, and the cause.
         why: String,
-        /// This node's journal. Without it, its new shares are lost.
+        /// The path of this node's journal. Without the journal, the node's new shares are lost.
         journal: PathBuf,
     },
     /// The operators could not agree on a new cluster.
@@ -49,18 +49,18 @@ pub enum Error {
     },
     /// The operator stopped a ceremony.
     CeremonyStopped,
-    /// Other operators did not do their part of a ceremony in time.
+    /// Timed out waiting for other operators during a ceremony.
     CeremonyOverdue {
-        /// The operators.
+        /// The names of the operators that this node was waiting for.
         missing: String,
         /// How long this node has waited.
         waited: Duration,
     },
-    /// The network between the nodes cannot start.
+    /// P2P networking failed to start.
     Network(#[from] net::Error),
     /// An address cannot be bound.
     Listen(#[from] net::peers::ListenError),
-    /// A flag about peers has an invalid value.
+    /// A P2P flag has an invalid value.
     Peers(#[from] net::peers::SettingError),
     /// The journal of the ceremony cannot be used.
     Journal(#[from] custody::Error),

@@ -1,5 +1,5 @@
-//! Tests whether a node's parties are ready for Gloas (docs/operate/gloas.md). `phalanx check` runs these tests once, and a
-//! running node repeats them. Each test ends within seconds, and returns the gap that it has found.
+//! Tests whether the components that a node depends on are ready for Gloas (docs/operate/gloas.md). `phalanx check` runs these tests once,
+//! and a running node repeats them. Each test ends within seconds, and returns the readiness gap that it found, if any.
 
 use std::collections::BTreeSet;
 
@@ -14,18 +14,18 @@ use serde_json::json;
 use signer::{GloasSupport, RemoteSigner};
 use url::Url;
 
-/// Longest answer to the request for a builder's status. It should be empty.
+/// Maximum size of a builder's status response, which should be empty.
 const STATUS_BYTES: usize = 64 << 10;
 
-/// So many slots after the fork, the head should be a block of Gloas. An earlier state has no builders.
+/// This many slots after the fork, the head should be a Gloas block. Earlier states have no builders.
 const FIRST_BLOCK_SLOTS: u64 = 2;
 
-/// Tests whether a remote signer knows all messages of a scheduled Gloas.
+/// Tests whether a remote signer supports all Gloas message types. Returns `None` if it does, or if Gloas is not scheduled.
 pub async fn test_signer(signer: &RemoteSigner, spec: &Spec) -> Option<Gap> {
     gap_of_signer(&signer.name(), signer.test_gloas(spec, first_epoch(spec)?).await)
 }
 
-/// What the signer with this name lacks.
+/// Converts the Gloas support of the signer `name` into a readiness gap. Returns `None` if support is complete.
 pub fn gap_of_signer(name: &str, support: GloasSupport) -> Option<Gap> {
     let response = match support {
         GloasSupport::Complete => return None,
@@ -38,7 +38,7 @@ pub fn gap_of_signer(name: &str, support: GloasSupport) -> Option<Gap> {
     Some(Gap::SignerUntested(name.to_string(), response))
 }
 
-/// Tests whether the beacon node at this position has scheduled Gloas like `spec`, and has that fork's routes.
+/// Tests whether the beacon node at `position` has scheduled Gloas for the same epoch as `spec`, and serves the Gloas routes.
 pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> Option<Gap> {
     let epoch = first_epoch(spec)?;
     let name = client.endpoints().swap_remove(position);
@@ -63,7 +63,7 @@ pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> 
     }
 }
 
-/// What a beacon node has done, without its own words.
+/// Classifies a beacon node's failure, dropping any text that the beacon node supplied.
 fn behaviour(problem: &Problem) -> TestResponse {
     match problem {
         Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => TestResponse::Status(*code),
@@ -74,27 +74,27 @@ fn behaviour(problem: &Problem) -> TestResponse {
     }
 }
 
-/// What the chain says of the keys in the cluster's list of builders.
+/// The result of looking up the keys in the cluster's builder list on chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BuilderKeys {
     /// The chain has no builders before Gloas.
     TooEarly,
-    /// No beacon node has the route for builders. Some healthy ones lack it.
+    /// No beacon node serves the builders route. Even some healthy beacon nodes do not implement it.
     NotServed,
-    /// The beacon nodes hang or answer nonsense.
+    /// The beacon nodes timed out or returned unusable responses.
     Unknown,
-    /// These keys are builders that have not exited.
+    /// The keys that belong to registered builders which have not exited.
     Registered(BTreeSet<PublicKeyBytes>),
 }
 
 impl BuilderKeys {
-    /// Whether the chain can have builders in this slot.
+    /// Returns true if slot `now` is far enough past the Gloas fork for the chain to have builders.
     pub fn can_be_known(spec: &Spec, now: Slot) -> bool {
         let earlier = spec.epoch_of(Slot(now.0.saturating_sub(FIRST_BLOCK_SLOTS)));
         first_epoch(spec).is_some_and(|first| first <= earlier)
     }
 
-    /// Asks one beacon node after the other until all keys are found, because one that lags may lack a new builder.
+    /// Queries the beacon nodes in turn until all keys in `list` are found, because a lagging one may not know a new builder yet.
     pub async fn look_up(clients: &[Client], list: &BuilderList, spec: &Spec, now: Slot) -> BuilderKeys {
         if !BuilderKeys::can_be_known(spec, now) {
             return BuilderKeys::TooEarly;
@@ -122,7 +122,7 @@ impl BuilderKeys {
         registered.map_or(without_response, BuilderKeys::Registered)
     }
 
-    /// What is wrong with a builder's keys, or unknown about them.
+    /// Returns the readiness gap if one of `builder`'s keys is inactive, or if the keys could not be checked.
     pub fn gap(&self, builder: &Builder) -> Option<Gap> {
         if builder.keys.is_empty() {
             return None;
@@ -140,17 +140,18 @@ impl BuilderKeys {
     }
 }
 
-/// Asks the builder at this address for its status.
+/// Requests the status of the builder at `address`.
 ///
 /// # Errors
-/// The builder does not answer with a success. The text names the cause, and never contains the address.
+/// The builder does not return a success response. The text gives the cause, and never contains the address.
 pub async fn query_builder(address: &Url) -> Result<(), String> {
     let mut url = address.clone();
     url.set_path(&format!("{}/eth/v1/builder/status", address.path().trim_end_matches('/')));
     web::get(&url, STATUS_BYTES).await.map(drop)
 }
 
-/// Tests whether the node can check the promises that the cluster trusts.
+/// Tests whether the execution client can check builders' promised payments. Skipped unless Gloas is scheduled and the cluster trusts some
+/// builder's promises.
 pub async fn test_execution_client(address: Option<&Url>, list: &BuilderList, spec: &Spec) -> Option<Gap> {
     if first_epoch(spec).is_none() || list.builders.iter().all(|builder| builder.trusted_gwei == 0) {
         return None;

@@ -1,18 +1,18 @@
-//! Sets up a cluster with invitations: the operators join the first one, and agree on the definition before any key is
-//! made (docs/protocol/joining.md).
+//! Sets up a cluster through invitations. The invitees join the creator, and all agree on the cluster definition before any key is
+//! generated (docs/protocol/joining.md).
 //!
 //! ```text
-//!   First: terms, an invitation for each ◄── requests and answers ──► Other: an invitation
+//!   Creator: parameters, invitations ◄──── requests and responses ────► Invitee: an invitation
 //!                    │                       net::joining                      │
 //!                    ▼                                                         ▼
-//!          terms + all node records = definition ── each operator confirms ── the same
+//!     parameters + all node records = definition ── each operator confirms ── the same
 //!                    │                                                         │
 //!                    └──────────────► the key ceremony (`ceremony`) ◄──────────┘
 //! ```
 //!
-//! An operator joins a cluster that runs already with the same kind of invitation ([`Newcomer`], [`Inviter`]).
+//! An operator joins an already running cluster with the same kind of invitation ([`Newcomer`], [`Inviter`]).
 //!
-//! Whatever an operator has agreed to is on disk first. A node that is stopped goes on where it was.
+//! Whatever an operator agrees to is written to disk first, so a stopped node resumes where it left off.
 
 mod beacon_node;
 mod creator;
@@ -46,49 +46,49 @@ pub use params::{ClusterParams, fingerprint};
 pub use places::publication;
 pub use running::{Admission, Inviter, Newcomer, PendingInvitation};
 
-/// How long a node goes on trying to tell the others that the set-up has ended. One of them may be restarting.
+/// How long a node keeps trying to notify the others that setup was aborted. One of them may be restarting.
 const FAREWELL: Duration = Duration::from_secs(60);
 
-/// How this node finds the others while the cluster is set up.
+/// This node's network settings and nickname during cluster setup.
 #[derive(Clone, Debug, Default)]
 pub struct Connection {
     /// Where to listen for peers.
     pub listen: Vec<SocketAddr>,
-    /// The addresses under which others reach this node, where they differ: `host:port`, or a multiaddr.
+    /// The addresses at which others reach this node, if they differ from `listen`. Each is `host:port` or a multiaddr.
     pub external: Vec<String>,
-    /// This machine's public address, if anyone knows it.
+    /// This machine's public IP address, if known.
     pub public_ip: Option<Ipv4Addr>,
-    /// What the router has made of the request to open the port.
+    /// The result of the port mapping request to the router.
     pub mapping: net::Mapping,
-    /// What the router makes of that request later.
+    /// Receives later updates to the port mapping.
     pub later_mapping: Option<tokio::sync::watch::Receiver<net::Mapping>>,
-    /// Relays through which nodes meet.
+    /// The P2P relays through which nodes can connect.
     pub relays: Vec<RelaySource>,
-    /// What the operator wants to be called; may be empty.
+    /// The operator's chosen nickname. May be empty.
     pub nickname: String,
 }
 
-/// What all operators have agreed on.
+/// The cluster definition that all operators agreed on, with the network details needed to start the ceremony.
 #[derive(Clone, Debug)]
 pub struct AgreedDefinition {
     /// The definition, with the records of all nodes.
     pub definition: Definition,
     /// The chain.
     pub network: Network,
-    /// Where the others are.
+    /// The addresses of the other nodes.
     pub peers: Vec<PeerAddress>,
-    /// The relays of the first operator and this one.
+    /// The relays of the creator and of this operator.
     pub relays: Vec<RelaySource>,
-    /// The keys of the invitations, which nobody uses any more. Only the first operator knows them.
+    /// The public keys of the invitations, which should no longer be in use. Only the creator knows them.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
 }
 
-/// What is shown to the operator.
+/// A progress update that is shown to the operator during cluster setup.
 #[derive(Clone, Debug)]
 pub enum Progress {
-    /// The first operator sends these to the others.
+    /// The invitations that the creator must send to the other operators.
     Invitations(BTreeMap<PeerIndex, Invitation>),
-    /// What the first operator proposes.
+    /// The cluster parameters that the creator proposes.
     Params(ClusterParams),
     /// These operators have not joined yet.
     Missing(Vec<OperatorName>),
@@ -96,28 +96,28 @@ pub enum Progress {
     Unconfirmed(Vec<OperatorName>),
     /// This node waits for the others until this time, in Unix seconds.
     Until(u64),
-    /// The others may be unable to reach the first operator's node, with what to do then.
+    /// Advice on what to do if the others cannot reach the creator's node.
     Advice(String),
-    /// The first operator's node does not answer.
+    /// The creator's node is not responding.
     NoResponse(String),
-    /// The set-up has ended for all, and the others are being informed.
+    /// Setup was aborted for all operators, and the others are being notified.
     Ended(String),
 }
 
-/// The operator at the terminal, or a test in that role.
+/// The user interface of cluster setup: the operator at the terminal, or a test double.
 pub trait Operator: Send {
     /// Shows progress.
     fn show(&mut self, progress: Progress);
 
-    /// Why this machine cannot run a node on the cluster's chain, if it cannot. An invited node asks before it takes its place.
+    /// Returns the reason if this machine cannot run a node on the cluster's chain. An invitee checks this before it joins.
     fn objection(&self, network: &Network) -> Option<String>;
 
-    /// Shows the definition that everybody would agree on. The receiver gets the decision; if it gets none, the node stops
-    /// without one.
+    /// Prompts the operator to confirm `definition`, and returns a receiver for the decision. If the sender is dropped, the node stops
+    /// undecided.
     fn confirm(&mut self, definition: &Definition) -> oneshot::Receiver<bool>;
 }
 
-/// Operators in a sentence. Those without a nickname share the word.
+/// Formats operators as a list for use in a sentence. If none has a nickname, the result is like "operators 1, 2 and 3".
 pub fn listed(operators: &[OperatorName]) -> String {
     let are_plain =
         operators.len() > 1 && operators.iter().all(|name| *name == OperatorName::at(name.position()));
@@ -134,14 +134,14 @@ fn failed(why: impl Into<Explanation>) -> Error {
     Error::Joining { why: why.into() }
 }
 
-/// The definition that follows from the terms and all nodes.
+/// Builds the cluster definition from the parameters and the records of all nodes.
 fn definition(params: &ClusterParams, members: &[Member]) -> Result<Definition, Error> {
     let enrs = members.iter().map(|member| member.clone().read().map(|(_, record)| record));
     let enrs = enrs.collect::<Result<Vec<_>, String>>().map_err(failed)?;
     params.definition(&enrs).map_err(|why| failed(format!("cannot create a cluster from these nodes: {why}")))
 }
 
-/// Where the others are. The addresses are filtered here too, because the first operator's node may have kept others.
+/// Returns the other nodes' addresses. They are filtered again here, because the creator's node may have kept unusable ones.
 fn peer_addresses(members: &[Member], me: PeerIndex) -> Vec<PeerAddress> {
     let others = (0..=u8::MAX).map(PeerIndex).zip(members).filter(|(peer, _)| *peer != me);
     let addresses = |(peer, member): (PeerIndex, &Member)| {

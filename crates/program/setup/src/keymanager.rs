@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// The number of keystores per request. It is small because the validator client decrypts every keystore before it answers.
+/// The number of keystores per request. It is small because the validator client decrypts every keystore before it responds.
 const BATCH: usize = 4;
 /// The size limit of a response. The limit is large because a validator client may list thousands of keys.
 const MAX_BYTES: usize = 32 << 20;
@@ -68,7 +68,7 @@ impl KeyManager {
     /// duplicate import.
     ///
     /// # Errors
-    /// The validator client does not answer, or refuses the token.
+    /// The validator client does not respond, or rejects the token.
     pub async fn keys(&self) -> Result<BTreeSet<PublicKeyBytes>, Error> {
         let response = web::get_as(self.token(), &self.keystores_url()?, MAX_BYTES).await;
         let body = response.map_err(|why| self.error(why))?;
@@ -83,7 +83,7 @@ impl KeyManager {
     /// passphrase is never sent.
     ///
     /// # Errors
-    /// A file cannot be read, or the client does not answer or refuses a keystore. Keystores that were imported before the error stay
+    /// A file cannot be read, or the client does not respond or rejects a keystore. Keystores that were imported before the error stay
     /// imported. A duplicate keystore is not an error.
     pub async fn import(
         &self,

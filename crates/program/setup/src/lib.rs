@@ -1,4 +1,4 @@
-//! Sets up a distributed validator: operators meet, run the distributed key generation, check their nodes and make backups.
+//! Sets up a distributed validator: operators join a cluster, run the distributed key generation, check their nodes and create backups.
 //!
 //! ```text
 //!   joining: operators agree on a definition ──► ceremony: key shares and lock ──► keymanager: keystores to a validator client

@@ -1,4 +1,4 @@
-//! Asks a running node at its monitoring address.
+//! The client that commands use to query a running node's monitoring endpoint.
 
 pub(crate) mod metrics;
 
@@ -12,20 +12,20 @@ use error_help::{About, Explain, Explanation};
 use https::web::{self, Failure};
 use reqwest::StatusCode;
 
-/// Why a running node cannot be observed.
+/// An error while querying a running node's monitoring endpoint.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
     /// The status of a running node cannot be fetched.
     NoStatus {
-        /// Its monitoring address.
+        /// The node's monitoring address.
         address: SocketAddr,
         /// The cause.
         why: String,
     },
-    /// The node runs, but has no status yet.
+    /// The node is running, but has no status yet because it is still waiting for a beacon node.
     Waiting {
-        /// Its monitoring address.
+        /// The node's monitoring address.
         address: SocketAddr,
     },
 }
@@ -46,19 +46,19 @@ impl Explain for Error {
     }
 }
 
-/// The longest answer; it has room for 100,000 validators.
+/// Maximum size of a status response, which is enough for 100,000 validators.
 const STATUS_MAX: usize = 64 << 20;
 
 /// Fetches the state of a running node from its monitoring address, usually as a [`NodeStatus`](diagnosis::NodeStatus).
 ///
 /// # Errors
-/// It does not answer, or not with its state.
+/// The node does not respond, or does not return a valid status.
 pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -> Result<T, Error> {
     let failed = |why| Error::NoStatus { address, why };
     let fetch = |path| web::get_at(address, path, STATUS_MAX);
     let json = match fetch("/status.json").await {
         Ok(json) => json,
-        // Until a beacon node answers, a node serves only its metrics and its readiness.
+        // Until a beacon node responds, a node serves only its metrics and its readiness.
         Err(Failure::Status(StatusCode::NOT_FOUND))
             if matches!(fetch("/readyz").await, Err(Failure::Status(StatusCode::SERVICE_UNAVAILABLE))) =>
         {
@@ -69,7 +69,7 @@ pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -
     serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
 }
 
-/// The title of the node at this monitoring address, if it waits for its key shares to begin.
+/// Fetches the status headline of the node at `address`, if the node is waiting for its key shares to take effect.
 pub async fn fetch_title(address: SocketAddr) -> Option<String> {
     let title = String::from_utf8(web::get_at(address, STARTING_PATH, 256).await.ok()?.to_vec()).ok()?;
     if title.starts_with("Starting: ") { Some(title) } else { None }
@@ -78,7 +78,7 @@ pub async fn fetch_title(address: SocketAddr) -> Option<String> {
 /// Fetches the open exits of a running node.
 ///
 /// # Errors
-/// It does not answer, or not with its exits.
+/// The node does not respond, or does not return a valid list of exits.
 pub async fn fetch_exits(address: SocketAddr) -> Result<BTreeMap<GroupKey, OpenExit>, Error> {
     let failed = |why| Error::NoStatus { address, why };
     let json = web::get_at(address, "/exits.json", STATUS_MAX)

@@ -1,4 +1,4 @@
-//! What a suggestion changes, in words. `phalanx approve` and the dashboard show the same ones.
+//! Describes what a suggestion would change. `phalanx approve` and the dashboard show the same text.
 
 pub mod warnings;
 
@@ -15,7 +15,8 @@ use staking::burn::{self, Money};
 
 use crate::joining::listed;
 
-/// All that a suggestion changes, as far as the lock and the cluster's `present` builders tell. An item may have several lines.
+/// Describes everything that a suggestion changes, based on the lock and the cluster's current builder list, `present`. An item may span
+/// several lines.
 pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<String> {
     let mut lines = Vec::new();
     let mut warnings = Vec::new();
@@ -124,13 +125,13 @@ fn exiting(lock: &Lock, validators: &[Exiting]) -> String {
     validators.iter().map(name).collect::<Vec<_>>().join(", ")
 }
 
-/// The beginning of the public key of the validator at this position in the lock.
+/// Returns the abbreviated public key of the validator at this position in the lock.
 fn short_key(lock: &Lock, position: u32) -> String {
     let key = lock.validators.get(position as usize).map(|validator| validator.group_key.to_string());
     format!("{:.10}…", key.unwrap_or_default())
 }
 
-/// Each builder of the `new` list with what happens to it, and then those that are removed.
+/// Describes each builder in the `new` list and how it changes, followed by the builders that are removed.
 pub fn builders(present: &BuilderList, new: &BuilderList) -> Vec<String> {
     let mut lines: Vec<String> = new.builders.iter().map(|builder| describe(builder, present)).collect();
     for previous in &present.builders {
@@ -159,7 +160,7 @@ fn describe(builder: &Builder, present: &BuilderList) -> String {
     format!("{text}\n  trust    {trust}")
 }
 
-/// A warning if the builder is trusted to pay.
+/// Returns a warning about the possible loss if the cluster trusts this builder's payment promises.
 pub fn cost_of_trust(builder: &Builder) -> Option<String> {
     if builder.trusted_gwei == 0 {
         return None;
@@ -172,7 +173,7 @@ pub fn cost_of_trust(builder: &Builder) -> Option<String> {
     ))
 }
 
-/// Who leaves and who joins, and what that does to the threshold. `after` is the definition of the new lock.
+/// Describes who leaves and who joins, and the effect on the threshold. `after` is the definition of the new lock.
 pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<String> {
     let before = &lock.definition;
     let mut lines = Vec::new();
@@ -202,7 +203,7 @@ pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<Stri
     lines
 }
 
-/// What a change does to the threshold, and to the faults that the cluster survives.
+/// Describes how a change affects the signing threshold and the cluster's fault tolerance.
 pub fn signers(before: &Definition, after: &Definition) -> Vec<String> {
     let [old, new] =
         [before, after].map(|params| format!("{} of {}", params.threshold, params.operators.len()));
@@ -214,7 +215,7 @@ pub fn signers(before: &Definition, after: &Definition) -> Vec<String> {
     [threshold].into_iter().chain(new_tolerance(before, after)).collect()
 }
 
-/// What the cluster tolerates after a change of its size or threshold; `None` if both stay.
+/// Describes the cluster's fault tolerance after its size or threshold changes. Returns `None` if neither does.
 pub fn new_tolerance(before: &Definition, after: &Definition) -> Option<String> {
     let old = before.operators.len();
     let new = after.operators.len();
@@ -234,7 +235,7 @@ pub fn new_tolerance(before: &Definition, after: &Definition) -> Option<String> 
     Some(text)
 }
 
-/// A warning if the cluster survives fewer failed nodes afterwards.
+/// Returns a warning if the cluster will tolerate fewer offline nodes after the change.
 pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
     let spare = |params: &Definition| (params.operators.len() as u64).saturating_sub(params.threshold);
     let afterwards = match spare(after) {
@@ -250,7 +251,7 @@ pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
     ))
 }
 
-/// A warning for each party that holds the validators' whole keys after a change of the operators.
+/// Returns a warning for each operator or group that could reconstruct the validators' full keys after the operators change.
 pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     let old = before.nodes().unwrap_or_default();
     let new = after.nodes().unwrap_or_default();
@@ -278,7 +279,7 @@ pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     warnings
 }
 
-/// The operators, as a list in a sentence.
+/// Formats the operators as a list for use in a sentence.
 pub fn names(operators: &BTreeSet<PeerIndex>) -> String {
     listed(&operators.iter().map(|operator| OperatorName::at(operator.0)).collect::<Vec<_>>())
 }

@@ -1,6 +1,7 @@
-//! Addresses from which no money returns. They are refused on mainnet, and only warned of elsewhere, where guides and tests use them.
+//! Detects burn addresses, from which funds can never be recovered. They are rejected on mainnet, but only cause a warning on other
+//! networks, where guides and tests use them.
 //!
-//! A Lido vault of another network is such an address too. The checks of whole validators also warn of a wrong fee recipient for Lido.
+//! A Lido vault from another network also counts as one. The per-validator checks also warn about a wrong fee recipient for Lido.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +12,16 @@ use eth::{Address, Version};
 
 use crate::contracts::{CONSOLIDATION_CONTRACT, DEPOSIT_CONTRACT, WITHDRAWAL_CONTRACT};
 
-/// What goes to an address.
+/// The kind of funds that an address receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Money {
-    /// It is a withdrawal address.
+    /// The stake, which goes to the withdrawal address.
     Stake,
-    /// It is a fee recipient.
+    /// The fees, which go to the fee recipient.
     Fees,
 }
 
-/// Real money would be lost, for this reason.
+/// The error for an address that would lose real funds. It contains the reason.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub struct Burned(pub String);
@@ -31,10 +32,10 @@ impl Explain for Burned {
     }
 }
 
-/// Returns a warning for each of these addresses that burns money on the chain with this genesis fork version.
+/// Returns a warning for each of these addresses that burns funds on the chain with this genesis fork version.
 ///
 /// # Errors
-/// There is one, and the chain is mainnet.
+/// An address burns funds, and the chain is mainnet.
 pub fn check(
     chain: Version,
     payments: impl IntoIterator<Item = (Money, Address)>,
@@ -48,7 +49,7 @@ pub fn check(
     }
 }
 
-/// The same warnings without the refusal, the stakes first.
+/// Returns a warning for each address that burns funds, withdrawal addresses first. Unlike `check`, it never fails.
 pub fn warnings(chain: Version, payments: impl IntoIterator<Item = (Money, Address)>) -> Vec<String> {
     let warning = |(money, address)| {
         let (role, lost) = match money {
@@ -71,7 +72,7 @@ pub fn check_validators(chain: Version, validators: &[ValidatorAddresses]) -> Re
     Ok(validator_warnings(chain, validators))
 }
 
-/// The same warnings without the refusal.
+/// Returns warnings about these validators' burn addresses and wrong Lido fee recipients. Unlike `check_validators`, it never fails.
 pub fn validator_warnings(chain: Version, validators: &[ValidatorAddresses]) -> Vec<String> {
     let pairs = validators.iter().map(|one| {
         (one.withdrawal.address().unwrap_or_default(), one.fee_recipient.address().unwrap_or_default())
@@ -79,7 +80,7 @@ pub fn validator_warnings(chain: Version, validators: &[ValidatorAddresses]) -> 
     [warnings(chain, of_validators(validators)), lido::fee_warnings(chain, pairs)].concat()
 }
 
-/// [`check_validators`] for a whole new cluster.
+/// Runs [`check_validators`] on all validators of a new cluster.
 ///
 /// # Errors
 /// An address burns money, and the chain is mainnet.
@@ -87,12 +88,12 @@ pub fn check_cluster(definition: &Definition) -> Result<Vec<String>, Burned> {
     check_validators(definition.fork_version, addresses(definition))
 }
 
-/// The same warnings without the refusal.
+/// Returns warnings about a cluster's burn addresses and wrong Lido fee recipients. Unlike `check_cluster`, it never fails.
 pub fn cluster_warnings(definition: &Definition) -> Vec<String> {
     validator_warnings(definition.fork_version, addresses(definition))
 }
 
-/// Where the money of all validators of a cluster goes.
+/// Returns the withdrawal addresses and fee recipients of all validators in a cluster.
 pub fn of_cluster(definition: &Definition) -> Vec<(Money, Address)> {
     of_validators(addresses(definition))
 }
@@ -122,7 +123,8 @@ fn misplaced_vault(chain: Version, money: Money, address: Address) -> Option<Str
     })
 }
 
-/// Each pattern fixes eleven bytes or more, so nobody has searched out a key for it.
+/// Describes why `address` burns funds, if it does. Each pattern fixes at least eleven bytes, so nobody can have brute-forced a matching
+/// key.
 fn what_burns(address: Address) -> Option<&'static str> {
     match address.0 {
         _ if address == DEPOSIT_CONTRACT => Some("the deposit contract, which never pays out"),

@@ -1,4 +1,4 @@
-//! A snapshot of the chain for commands, and the way to submit exits.
+//! Fetches a snapshot of the chain for commands, and submits voluntary exits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,34 +16,34 @@ use crate::Error;
 
 pub use beacon::api::{Validator, ValidatorStatus};
 
-/// Beacon nodes, or other servers of the Beacon API, and how to reach them.
+/// The connection settings for beacon nodes, or other servers of the Beacon API.
 ///
-/// It has no `Debug`, because addresses and headers may contain secrets.
+/// It does not implement `Debug`, because addresses and headers may contain secrets.
 #[derive(Clone)]
 pub struct Endpoints {
     /// The servers, in order of preference.
     pub urls: Vec<Url>,
     /// Headers for every request.
     pub headers: Vec<(String, String)>,
-    /// Longest wait for an answer.
+    /// The timeout for each request.
     pub timeout: Duration,
 }
 
-/// The chain at one moment.
+/// A snapshot of the chain's configuration and the cluster's validators, with a client for further requests.
 pub struct ChainView {
     pub(crate) client: Client,
-    /// Its configuration.
+    /// The chain's configuration.
     pub spec: Spec,
     /// The cluster's validators that are on the chain.
     pub validators: BTreeMap<GroupKey, Validator>,
 }
 
 impl ChainView {
-    /// Fetches the chain's configuration and the validators of the lock. The constants are the built-in ones, or those that
-    /// a node has stored in its directory.
+    /// Fetches the chain's configuration and the lock's validators. The chain constants are the built-in ones, or those that a node has
+    /// stored in its directory.
     ///
     /// # Errors
-    /// No endpoint answers, or all are on another network than the lock.
+    /// No endpoint responds, or all are on a different network than the lock.
     pub async fn fetch(endpoints: Endpoints, lock: &Lock, data: &DataDirectory) -> Result<ChainView, Error> {
         let known = ChainFile::of(data).known(lock.definition.fork_version)?;
         let client = client_of(endpoints, lock, known)?;
@@ -51,7 +51,7 @@ impl ChainView {
         let keys: Vec<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
         let noting = client.noting_source();
         let validators = noting.validators_by_pubkey(&keys).await?;
-        // The queues are asked of the first beacon node alone, so that has to be one that answers.
+        // The queues are only requested from the first beacon node, so put one that responds first.
         let mut preferred = client.positions();
         preferred.sort_by_key(|position| Some(*position) != noting.source().map(usize::from));
         client.rank(Ranking {
@@ -78,8 +78,8 @@ impl ChainView {
     }
 }
 
-/// Returns why a validator's exit cannot be signed in `epoch`, if so. An exit in a file `can_wait` until the chain accepts it. Nodes of
-/// Charon and of earlier releases give up when a beacon node refuses an exit.
+/// Returns the reason why a validator's exit cannot be signed in `epoch`, if any. Set `can_wait` for an exit file, which can wait until the
+/// chain accepts it. Charon and earlier Phalanx releases give up when a beacon node rejects an exit.
 pub fn exit_blocker(validator: &Validator, spec: &Spec, epoch: Epoch, can_wait: bool) -> Option<String> {
     use ValidatorStatus::{
         ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,
@@ -108,7 +108,7 @@ pub fn exit_blocker(validator: &Validator, spec: &Spec, epoch: Epoch, can_wait: 
 /// Submits an exit that is signed with one key share to a node of the cluster, through its validator API.
 ///
 /// # Errors
-/// The node does not answer, or refuses the exit.
+/// The node does not respond, or rejects the exit.
 pub async fn submit_exit_to_node(
     node: Endpoints,
     lock: &Lock,
@@ -118,8 +118,8 @@ pub async fn submit_exit_to_node(
     Ok(client_of(node, lock, None)?.post_exit(exit).await?)
 }
 
-/// A client of these endpoints. It refuses servers on another network than the lock's, or with other constants than the
-/// built-in ones.
+/// Creates a client for these endpoints. It rejects servers that are on a different network than the lock, or whose constants differ from
+/// the built-in ones.
 pub(crate) fn client(endpoints: Endpoints, lock: &Lock) -> Result<Client, Error> {
     client_of(endpoints, lock, chain_file::built_in(lock.definition.fork_version))
 }

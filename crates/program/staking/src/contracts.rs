@@ -1,4 +1,4 @@
-//! The contracts through which a wallet reaches the beacon chain.
+//! The addresses of the contracts through which a wallet sends deposits and requests to the beacon chain.
 
 use eth::Address;
 

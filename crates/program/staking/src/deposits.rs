@@ -22,21 +22,21 @@ pub struct ClusterView {
     slot_ms: NonZeroU64,
     slots_per_epoch: Option<NonZeroU64>,
     peers: Vec<Peer>,
-    /// The node's diagnosis of each of them. The first release has none.
+    /// The queried node's diagnosis of each entry in `peers`. Empty if the node runs the first release.
     diagnosed: Vec<status::NodeState>,
 }
 
-/// What the beacon nodes have reported.
+/// What the beacon nodes reported about the cluster's validators and their deposits.
 #[derive(Debug, Default)]
 pub struct ChainReport {
-    /// One for each beacon node that has answered.
+    /// One observation for each beacon node that responded.
     pub observations: Vec<Observation>,
-    /// Why beacon nodes could not report everything, in words and with their names.
+    /// Messages that explain why a beacon node's report is incomplete. Each names the beacon node.
     pub problems: Vec<String>,
 }
 
 impl ClusterView {
-    /// Returns `None` for a status without a slot's length, which no node writes.
+    /// Extracts the view from a node's status. Returns `None` if the slot length is zero, which no real node reports.
     pub fn of(status: NodeStatus) -> Option<ClusterView> {
         Some(ClusterView {
             genesis_time: status.genesis_time,
@@ -47,7 +47,7 @@ impl ClusterView {
         })
     }
 
-    /// The position of the node that was asked.
+    /// Returns the operator index of the node that was queried.
     pub fn position(&self) -> Option<usize> {
         self.peers.iter().position(|peer| peer.is_me)
     }
@@ -66,14 +66,15 @@ impl ClusterView {
         self.peers.iter().enumerate().map(state).collect()
     }
 
-    /// A node's own report may be a minute old, and Charon sends none.
+    /// Returns true if the queried node has diagnosed the node at `position` as failing. A node's own report may be a minute old, and
+    /// Charon sends none.
     fn has_failed(&self, position: usize) -> bool {
         use status::NodeState::{BeaconNodeFailing, NotSigning, Silent, Unable};
         matches!(self.diagnosed.get(position), Some(Silent | Unable | BeaconNodeFailing | NotSigning))
     }
 
-    /// The operators whose nodes still wait for their turns to take the lock of the node that was asked, and the Unix time of the last
-    /// of their next turns. `None` if there are none.
+    /// Returns the operators whose nodes are still waiting for their turn to switch to the queried node's lock, and the Unix time of the
+    /// latest of their next turns. Returns `None` if there are none.
     pub fn switching(&self) -> Option<(Vec<OperatorName>, u64)> {
         let positions =
             (0..=u8::MAX).zip(&self.peers).filter(|(_, peer)| peer.is_switching).map(|(at, _)| at);
@@ -84,8 +85,8 @@ impl ClusterView {
         Some((positions.map(OperatorName::at).collect(), self.genesis_time.saturating_add(ms / 1_000)))
     }
 
-    /// The operators whose nodes report that they have no backup of their key shares of this lock (`Some(false)`), or tell nothing of one
-    /// (`None`).
+    /// Returns the operators whose reported backup status for this lock's key shares equals `reported`. `Some(false)` selects nodes that
+    /// report no backup, and `None` selects nodes that report nothing.
     pub fn with_backup(&self, lock: &Lock, reported: Option<bool>) -> Vec<OperatorName> {
         let fits = |(_, peer): &(usize, &Peer)| {
             let has_backup = if peer.lock_hash == Some(lock.lock_hash) { peer.has_backup } else { None };
@@ -94,7 +95,7 @@ impl ClusterView {
         self.peers.iter().enumerate().filter(fits).map(|(position, _)| OperatorName::at(position)).collect()
     }
 
-    /// Asks each beacon node by itself, so that a head is never taken from one and the deposits from another.
+    /// Queries each beacon node separately, so that the head never comes from one and the deposits from another.
     pub async fn observe_chain(&self, endpoints: &Endpoints, lock: &Lock) -> ChainReport {
         let send =
             |url: &url::Url| self.observe(Endpoints { urls: vec![url.clone()], ..endpoints.clone() }, lock);
@@ -141,14 +142,14 @@ impl ClusterView {
             Ok(queue) => observed.queue = Some(queue.into_iter().map(|pending| pending.data).collect()),
             Err(error) => return Ok((Some(observed), Some(error.to_string()))),
         }
-        // A deposit that has left the queue between the two requests would be in neither answer.
+        // A deposit that left the queue between the two requests would be in neither response.
         if client.stakes(&keys).await? != observed.validators {
             return Ok((None, Some(format!("{name} processed a deposit while this check was running"))));
         }
         Ok((Some(observed), None))
     }
 
-    /// The slot by this machine's clock and the running node's constants, which no beacon node can change.
+    /// Returns the current slot from this machine's clock and the running node's constants, so no beacon node can influence it.
     fn present(&self) -> Slot {
         let since_genesis_ms = Clock::new(self.genesis_time).now().0 / 1_000_000;
         Slot(u64::try_from(since_genesis_ms).unwrap_or(0) / self.slot_ms)

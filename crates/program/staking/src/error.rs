@@ -1,4 +1,4 @@
-//! Errors of the requests about validators. Each message says what failed and what to do.
+//! Errors from reading or changing the validators' state on chain. Each message says what failed and what to do.
 
 /// Why the state of the cluster's validators cannot be read or changed.
 #[derive(Debug, thiserror::Error)]

@@ -1,4 +1,4 @@
-//! Asks an execution node whether a smart-contract wallet has signed (ERC-1271), and what a request to the beacon chain costs.
+//! Queries an execution node to verify smart-contract wallet signatures (ERC-1271), and for the fee of a request to the beacon chain.
 
 use eth::Address;
 use https::execution::{Rpc, RpcError};
@@ -7,24 +7,24 @@ use url::Url;
 
 use crate::Error;
 
-/// The selector of `isValidSignature(bytes32,bytes)`, which is also the contract's answer for a valid signature.
+/// The selector of `isValidSignature(bytes32,bytes)`, which is also what the contract returns for a valid signature.
 const SELECTOR: [u8; 4] = [0x16, 0x26, 0xba, 0x7e];
-/// Bytes of a word in the contract ABI.
+/// The size of a word in the contract ABI, in bytes.
 const WORD: usize = 32;
 
-/// An execution node on the right chain.
+/// A client for an execution node whose chain ID has been checked.
 ///
-/// It has no `Debug`, because providers put access keys into the address.
+/// It does not implement `Debug`, because providers put access keys into the URL.
 #[derive(Clone)]
 pub struct ExecutionNode {
     rpc: Rpc,
 }
 
 impl ExecutionNode {
-    /// Checks that the node answers and follows the chain.
+    /// Connects to an execution node, and checks its chain ID.
     ///
     /// # Errors
-    /// The node does not answer, is no execution node, or follows another chain.
+    /// The server does not respond, is not an execution node, or follows another chain.
     pub async fn connect(url: Url, chain_id: u64) -> Result<ExecutionNode, Error> {
         let rpc = Rpc(url);
         let found =
@@ -40,11 +40,11 @@ impl ExecutionNode {
         }
     }
 
-    /// Whether the contract at this address accepts the signature. An address without a contract accepts none.
+    /// Returns true if the contract at `wallet` accepts the signature. An address without a contract accepts none.
     ///
     /// # Errors
-    /// The node does not answer or cannot make the call, which says nothing about the signature. If the contract
-    /// reverts the call, it does not accept the signature; that is no error.
+    /// The node does not respond or cannot execute the call, which says nothing about the signature. A revert is not an error: it means
+    /// that the contract does not accept the signature.
     pub async fn is_signed_by_contract(
         &self,
         wallet: Address,
@@ -60,10 +60,10 @@ impl ExecutionNode {
         }
     }
 
-    /// The fee in Wei that a request contract (EIP-7002, EIP-7251) asks now. It tells it when it is called without data.
+    /// Returns the current fee of a request contract (EIP-7002, EIP-7251), in Wei. The contract returns it when called without data.
     ///
     /// # Errors
-    /// The node does not answer, or its chain has no such contract.
+    /// The node does not respond, or its chain has no such contract.
     pub async fn request_fee(&self, contract: Address) -> Result<u128, Error> {
         let call = json!([{ "to": contract.to_string(), "data": "0x" }, "latest"]);
         let word =
@@ -78,7 +78,7 @@ impl ExecutionNode {
     }
 }
 
-/// Encodes the call: the digest, the offset of the signature, its length, and the signature.
+/// ABI-encodes the `isValidSignature` call: the digest, the signature's offset and length, and the signature.
 fn call(digest: &[u8; 32], signature: &[u8]) -> Vec<u8> {
     let word = |number: usize| {
         let mut word = [0; WORD];
@@ -90,7 +90,7 @@ fn call(digest: &[u8; 32], signature: &[u8]) -> Vec<u8> {
     call
 }
 
-/// Whether the answer is the selector, padded with zeros to a word.
+/// Returns true if the call's result is the selector padded with zeros to a word, which means that the signature is valid.
 fn is_agreement(word: &str) -> bool {
     const_hex::decode(word)
         .is_ok_and(|word| word.len() == WORD && word[..4] == SELECTOR && word[4..] == [0; 28])

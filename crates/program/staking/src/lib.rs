@@ -3,10 +3,10 @@
 //! - [`chain_view`] reads the validators from beacon nodes, and submits voluntary exits.
 //! - [`validator_status`] forecasts activations and exits, and builds the transactions for a withdrawal address's wallet.
 //! - [`deposits`] gathers the facts that decide whether a deposit is safe.
-//! - [`execution`] asks an execution node about contract wallets and request fees.
-//! - [`burn`] knows the addresses from which no money returns.
+//! - [`execution`] queries an execution node about contract wallets and request fees.
+//! - [`burn`] detects addresses from which funds can never be recovered.
 //!
-//! **Never here:** keys and signing (`custody`), the making of a cluster (`setup`), or the terminal (`phalanx`).
+//! **Never here:** keys and signing (`custody`), cluster creation (`setup`), or the terminal (`phalanx`).
 //!
 //! **Read next:** [`chain_view`], then [`validator_status`].
 

@@ -1,13 +1,13 @@
-//! A validator's life on the chain: its stage, when the next one comes, and what its owner's wallet can ask for.
+//! A validator's lifecycle on chain: its current stage, when the next one starts, and what its owner's wallet can request.
 //!
 //! ```text
-//!   beacon node ──► Facts ──► lives: stages and times       the node and `phalanx validators`
+//!   beacon node ──► Facts ──► summaries: stages and times   the node and `phalanx validators`
 //!                         ├─► exit_forecast                 before an exit is signed
 //!                         └─► Request::check ──► Transaction for the owner's wallet
 //! ```
 //!
-//! Only `facts` and `queries` ask beacon nodes. The rest is pure, and follows the consensus specifications from Electra on.
-//! No duty depends on any of it.
+//! Only `facts` and `queries` talk to beacon nodes. The rest is pure, and follows the consensus specifications from Electra on. No duty
+//! depends on any of it.
 
 mod exits;
 mod facts;

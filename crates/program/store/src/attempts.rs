@@ -1,5 +1,5 @@
-//! The two files of remembered failures. The node writes its parties' latest attempts, and the operator's command writes the slots
-//! whose failures are dismissed. So neither writer overwrites the other. No duty depends on either file.
+//! The two files that remember failures. The node writes each component's latest attempt to one, and the operator's command writes the
+//! slots with dismissed failures to the other, so neither writer overwrites the other. No duty depends on either file.
 
 use std::collections::BTreeSet;
 
@@ -13,21 +13,21 @@ use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names}
 /// The size limit for each file. A node writes about 20 KiB.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The most dismissed slots that are kept. The node stores each dismissal with its attempt.
+/// Maximum number of dismissed slots to keep. The node also stores each dismissal with its attempt.
 const MOST_SLOTS: usize = 1_024;
 
-/// The operator's command and the node may run as different users.
+/// The files are world-readable, because the operator's command and the node may run as different users.
 const MODE: u32 = 0o644;
 
-/// Reads the attempts, without those that only another release knows.
+/// Reads the stored attempts, skipping entries that only another release can parse.
 ///
 /// # Errors
-/// The file exists, and cannot be read or is no list.
+/// The file exists, but cannot be read or is not a JSON list.
 pub fn read<T: DeserializeOwned>(data: &DataDirectory) -> Result<Vec<T>, Error> {
     read_list(data, names::ATTEMPTS)
 }
 
-/// Replaces the attempts.
+/// Replaces the stored attempts.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -40,7 +40,7 @@ pub fn dismissed(data: &DataDirectory) -> BTreeSet<Slot> {
     read_list(data, names::DISMISSED).unwrap_or_default().into_iter().collect()
 }
 
-/// Dismisses the failures of one more slot.
+/// Adds `slot` to the slots whose failures the operator has dismissed.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -1,4 +1,4 @@
-//! The files in which a node keeps track of its backups. They lie in the slashing ledger's directory, and record three things:
+//! The files in which a node keeps track of its backups. They are in the slashing ledger's directory, and record three things:
 //!
 //! - the hash of the cluster lock in the latest backup,
 //! - whether the node was restored,
@@ -13,13 +13,13 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 const RESTORED_TEXT: &str =
     "This node was restored from a backup. It deletes this file when it has made sure that it may sign.\n";
 
-/// Notes that a backup was made while the node had the lock `lock_hash`.
+/// Records that a backup was taken while the node had the lock `lock_hash`.
 ///
 /// `with_shares` lists each lock for which the backup has all key shares. During a change, the list can include both the current lock and
 /// the next one.
 ///
 /// # Errors
-/// A note cannot be written.
+/// A file cannot be written.
 pub fn note_backup(data: &DataDirectory, lock_hash: Root, with_shares: &[Root]) -> Result<(), Error> {
     let write = |name, hashes: &[Root]| {
         let lines: Vec<String> = hashes.iter().map(|hash| format!("{hash}\n")).collect();
@@ -35,8 +35,8 @@ pub fn has_shares(data: &DataDirectory, lock_hash: Root) -> bool {
     file_lists_lock(data, names::BACKED_UP_SHARES, lock_hash) == Some(true)
 }
 
-/// Returns a message that asks the operator for a backup, or `None` if the latest backup is up to date. `next` is the hash of the cluster
-/// lock to which the node will switch.
+/// Returns the reason why the operator should take a backup, or `None` if the latest backup is up to date. `next` is the hash of the
+/// cluster lock that the node will switch to.
 pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<BackupNeed> {
     let are_newest_shares_backed_up = has_shares(data, next.unwrap_or(lock_hash));
     if are_newest_shares_backed_up {
@@ -89,7 +89,7 @@ pub fn remove_restored_marker(data: &DataDirectory) {
 /// Records the operator's confirmation that the key shares of this lock have not expired. `now` is in Unix seconds.
 ///
 /// # Errors
-/// The note cannot be written.
+/// The file cannot be written.
 pub fn confirm_shares(data: &DataDirectory, lock_hash: Root, now: u64) -> Result<(), Error> {
     let note = format!("{lock_hash} {now}\n");
     directory::replace_file(&data.path(names::SHARES_CONFIRMED), note.as_bytes(), 0o644)

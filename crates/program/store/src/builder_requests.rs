@@ -1,7 +1,7 @@
-//! Stores the requests to builders that the cluster has signed (Gloas).
+//! Stores the builder requests that the cluster has signed (Gloas).
 //!
-//! The nodes sign these requests ahead, and never for a slot that has begun. Without the file, the first block after a restart or a
-//! switch would lack the listed builders' bids. The signatures are the validators' own, so they stay valid with new key shares.
+//! The nodes sign these requests in advance, and never for a slot that has started. Without the file, the first block after a restart or a
+//! lock switch would get no bids from the listed builders. The signatures are the validators' own, so they stay valid with new key shares.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,13 +15,13 @@ use crate::{DataDirectory, cluster_files, directory, names};
 /// The maximum size of the file. Requests to eight builders in every slot of three epochs take less than a sixth of it.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The signed requests for the coming proposals. Clones share one state. The default value has no file.
+/// The signed builder requests for upcoming proposals. Clones share one state. The default value is in-memory only.
 #[derive(Clone, Default)]
 pub struct BuilderRequestStore(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    /// The requests, by their slot and the data that names the builder.
+    /// The requests, keyed by slot and by the data that identifies the builder.
     requests: Mutex<BTreeMap<(Slot, Vec<u8>), SignedBuilderRequestAuth>>,
     /// The path of the file, if there is one. The mutex is held while the file is written.
     file: Mutex<Option<PathBuf>>,
@@ -41,7 +41,7 @@ impl BuilderRequestStore {
         store
     }
 
-    /// Returns the request for a slot's block to the builder that `data` names.
+    /// Returns the signed request for `slot` to the builder that `data` identifies.
     pub fn get(&self, slot: Slot, data: &[u8]) -> Option<SignedBuilderRequestAuth> {
         self.0.requests.lock().get(&(slot, data.to_vec())).cloned()
     }
@@ -61,7 +61,7 @@ impl BuilderRequestStore {
         let Some(path) = locked_path.as_ref() else { return };
         let requests: Vec<SignedBuilderRequestAuth> = self.0.requests.lock().values().cloned().collect();
         let json = serde_json::to_vec(&requests).expect("requests are representable in JSON");
-        // Whoever reads a request can ask the builder for its bid in the validator's name.
+        // Anyone who reads a request can use it to fetch the builder's bid in the validator's name.
         if let Err(error) = directory::replace_file(path, &json, 0o600) {
             tracing::warn!(
                 topic = "bcast", %error,

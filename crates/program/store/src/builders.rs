@@ -28,13 +28,13 @@ pub fn write(data: &DataDirectory, list: &BuilderList) -> Result<(), Error> {
     directory::replace_file(&data.path(names::BUILDERS), &json, 0o644)
 }
 
-/// Whether the node has learned from its peers that the cluster takes builders' blocks. False if the file is missing or damaged.
+/// Whether the node has learned from its peers that the cluster accepts builder blocks. False if the file is missing or damaged.
 pub fn read_learned_setting(data: &DataDirectory) -> bool {
     let json = cluster_files::read("builders", &data.path(names::LEARNED_BUILDER_API), "", MAX_BYTES);
     serde_json::from_slice(&json.unwrap_or_default()).unwrap_or(false)
 }
 
-/// Stores what the peers have told of builders' blocks.
+/// Stores whether the cluster accepts builder blocks, as learned from the peers.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -1,7 +1,7 @@
-//! Provides the chain's constants before any beacon node is asked. They come from a built-in table, or from a file next to the slashing
+//! Provides the chain's constants before any beacon node is queried. They come from a built-in table, or from a file next to the slashing
 //! ledger.
 //!
-//! The chain's constants are not stored in the ledger. So commands can read them while the node has the ledger locked, and earlier releases
+//! The constants are not stored in the ledger, so that commands can read them while the node has the ledger locked, and earlier releases
 //! can still open the ledger.
 
 use std::collections::BTreeMap;
@@ -136,10 +136,10 @@ impl ChainFile {
         Ok(())
     }
 
-    /// Replaces the file, durably and all at once.
+    /// Replaces the file atomically and durably.
     ///
     /// # Errors
-    /// The disk fails.
+    /// The file cannot be written.
     pub fn write(&self, chain: &KnownChain) -> Result<(), Error> {
         directory::replace_file(&self.path, to_json(chain).as_bytes(), 0o644)
     }

@@ -1,6 +1,6 @@
-//! Stores the suggested changes for the node's cluster lock, with one file for each statement.
+//! Stores the suggested changes for the node's cluster lock, with one file per signed message.
 //!
-//! The operator's commands also reach the node through this directory. A command writes a statement, and the node finds the file within a
+//! The operator's commands also reach the node through this directory. A command writes a message, and the node finds the file within a
 //! second, or at its next start. A file is never changed once it is written.
 
 use std::collections::BTreeSet;
@@ -22,20 +22,20 @@ use crate::{DataDirectory, Error, cluster_files, directory, names, replacement_p
 /// the operator's partial signatures, the file also holds these signatures until enough operators have approved.
 const CONSENT: &str = "consent.json";
 
-/// The name suffix of a marker file. The marker shows that this node has carried out a suggestion.
+/// The name suffix of the marker file which shows that this node has executed a suggestion.
 const DONE: &str = "done.json";
 
-/// The name suffix of the marker of a suggestion that can no longer take effect. Release 0.6.0 passes it over as a damaged statement.
+/// The name suffix of the marker file for a suggestion that can no longer take effect. Release 0.6.0 skips it as a corrupt message.
 const OVERTAKEN: &str = "overtaken.json";
 
-/// A board of suggestions, together with the files that store it.
+/// A suggestion pool, together with the files that store it.
 pub struct StoredPool {
-    /// The board. Every statement that its methods return must be passed to [`StoredPool::store`].
+    /// The in-memory pool. Every signed message that its methods return must be passed to [`StoredPool::store`].
     pub pool: SuggestionPool,
     directory: PathBuf,
-    /// The names of the files whose content the board has accepted, or has rejected for good. These files are not read again.
+    /// The names of the files whose content the pool has accepted or permanently rejected. These files are not read again.
     handled_files: BTreeSet<String>,
-    /// The suggestions for which the file of this operator's decline is there, but damaged.
+    /// The suggestions for which this operator's decline file exists but is corrupt.
     declined: BTreeSet<Id>,
 }
 
@@ -49,8 +49,8 @@ pub fn directory_of(data: &DataDirectory, lock_hash: eth::Root) -> PathBuf {
 }
 
 impl StoredPool {
-    /// Reads the *board* from the node's data directory, and writes nothing. The board holds the suggested changes to the cluster, and the
-    /// operators' statements about them.
+    /// Loads the suggestion pool from the node's data directory, without writing anything. The pool holds the suggested changes to the
+    /// cluster, and the operators' signed messages about them.
     ///
     /// # Errors
     /// The key belongs to no operator of the lock, or the directory cannot be read.
@@ -61,8 +61,8 @@ impl StoredPool {
         // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
         let lock_history = replacement_proofs::read(data, &lock, &key)?;
         let mut pool = SuggestionPool::new(lock, key).map_err(invalid)?;
-        // Tell the board which changes were abandoned, and which ceremony has begun. This must happen before `refresh` loads the
-        // statements.
+        // Record in the pool which changes were abandoned, and which ceremony has started. This must happen before `refresh` loads the
+        // messages.
         pool.set_void(&lock_history);
         pool.set_ceremony(LockRotation::of(data).suggestion());
         let mut stored =
@@ -90,7 +90,7 @@ impl StoredPool {
         Ok(new_files.iter().any(|name| self.handled_files.contains(name)))
     }
 
-    /// Adds the statements among these files to the board. If a file cannot be read, loads the others and then returns the error.
+    /// Adds the signed messages among these files to the pool. If a file cannot be read, loads the others and then returns the error.
     fn load_messages(&mut self, file_names: &[String], now: u64) -> Result<(), Error> {
         let mut messages = Vec::new();
         let mut read_result = Ok(());
@@ -106,13 +106,13 @@ impl StoredPool {
                 Err(error) => read_result = Err(error),
             }
         }
-        // The board needs a suggestion before its approvals, and the approvals before the signatures. The kinds sort in that order.
+        // The pool needs a suggestion before its approvals, and the approvals before the signatures. The kinds sort in that order.
         messages.sort_by_key(|(message, _)| message.as_ref().map(SignedMessage::kind));
         for (parsed, name) in messages {
             let is_handled = match parsed {
                 Some(message) if self.is_withdrawn_approval(&message) => true,
                 Some(message) => self.offer_to_pool(message, now),
-                // Mark a damaged file as handled, so that it is not read again. A peer will resend the statement.
+                // Mark a damaged file as handled, so that it is not read again. A peer will resend the message.
                 None => true,
             };
             if is_handled {
@@ -122,7 +122,8 @@ impl StoredPool {
         read_result
     }
 
-    /// The operator's own decline may have reached no peer yet. So its name alone withdraws the consent.
+    /// Withdraws this operator's consent if `name` is its decline file and the content is corrupt. The file name alone must suffice,
+    /// because the decline may not have reached any peer yet.
     fn heed_damaged_decline(&mut self, name: &str, content: Option<&SignedMessage>) {
         let Some((id, ending)) = parse_file_name(name) else { return };
         if ending != format!("decline-{}.json", self.pool.me().0) {
@@ -145,12 +146,12 @@ impl StoredPool {
             && self.declined.contains(&message.id())
     }
 
-    /// Loads the marker files in `file_names` into the board. Each marker means either that the operator has approved a suggestion, or that
-    /// the node has carried one out or closed it.
+    /// Loads the marker files in `file_names` into the pool. Each marker means either that the operator has approved a suggestion, or that
+    /// the node has executed or closed one.
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
-            // The marker refers to a suggestion that is not on the board. Skip the marker for now. It is loaded once a peer sends the
+            // The marker refers to a suggestion that is not in the pool. Skip the marker for now. It is loaded once a peer sends the
             // suggestion.
             if self.pool.entry(id).is_none() {
                 continue;
@@ -166,14 +167,14 @@ impl StoredPool {
         }
     }
 
-    /// Tries to add a stored statement to the board. Returns true if the outcome is final, whether the board accepts or refuses the
-    /// statement. Returns false if the statement has to be offered again later.
+    /// Tries to add a stored message to the pool. Returns true if the pool accepted it or rejected it permanently, and false if it must be
+    /// retried later.
     fn offer_to_pool(&mut self, message: SignedMessage, now: u64) -> bool {
         let is_dated_ahead =
             matches!(&message.body, Body::Suggestion(suggestion) if suggestion.created > now);
         match self.pool.take(message, now) {
             Ok(_) => true,
-            // `Unknown`: the statement is about a suggestion that the board lacks. `Misplaced`: the suggestion may not have enough
+            // `Unknown`: the message is about a suggestion that is not in the pool. `Misplaced`: the suggestion may not have enough
             // approvals yet for signatures or a report. Retry later, because the suggestion or the approvals may still arrive.
             Err(Rejection::Unknown | Rejection::Misplaced) => false,
             // Retry later: a suggestion dated in the future becomes valid on that date.
@@ -185,7 +186,7 @@ impl StoredPool {
     /// Locks the directory of suggestions, and then loads any new files. Waits if another process has locked the directory.
     ///
     /// # Errors
-    /// The directory cannot be made or read.
+    /// The directory cannot be created or read.
     pub fn claim(&mut self, now: u64) -> Result<Claim, Error> {
         let file = self.open_directory()?;
         // An error is ignored, because some file systems do not support locks.
@@ -197,7 +198,7 @@ impl StoredPool {
     /// Like [`StoredPool::claim`], but returns `None` instead of waiting if another process has locked the directory.
     ///
     /// # Errors
-    /// The directory cannot be made or read.
+    /// The directory cannot be created or read.
     pub fn try_claim(&mut self, now: u64) -> Result<Option<Claim>, Error> {
         let file = self.open_directory()?;
         // Any other error is ignored, because some file systems do not support locks.
@@ -208,7 +209,7 @@ impl StoredPool {
         Ok(Some(Claim(file)))
     }
 
-    /// Stores a statement that the board has accepted or signed.
+    /// Stores a message that the pool has accepted or signed.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -224,7 +225,7 @@ impl StoredPool {
         self.write(message.id(), &format!("{kind}-{}.json", message.operator), &message.to_json())
     }
 
-    /// Stores the `approval` statement.
+    /// Stores the signed `approval` message.
     ///
     /// Also writes this operator's partial `signatures` to a local consent file. They are kept private until enough operators have
     /// approved. A change that needs a ceremony has no partial signatures.
@@ -266,7 +267,7 @@ impl StoredPool {
         }
     }
 
-    /// Notes that this node has carried a suggestion out.
+    /// Records that this node has executed a suggestion.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -284,7 +285,7 @@ impl StoredPool {
         self.write(id, OVERTAKEN, b"{}")
     }
 
-    /// Deletes the files of suggestions that are not on the board and will not return to it. The caller must hold the [`Claim`].
+    /// Deletes the files of suggestions that are not in the pool and will not return to it. The caller must hold the [`Claim`].
     pub fn sweep(&mut self, now: u64) {
         let just_expired = self.pool.sweep(now);
         for name in self.files().unwrap_or_default() {
@@ -293,10 +294,11 @@ impl StoredPool {
             if self.pool.entry(id).is_some() {
                 continue;
             }
-            // A consent file holds this operator's partial signatures. Delete it as soon as the board has refused its suggestion for good.
+            // A consent file holds this operator's partial signatures. Delete it as soon as the pool has permanently rejected its
+            // suggestion.
             let is_useless_consent = ending == CONSENT && self.is_finally_refused(id);
-            // Also delete the files of a suggestion that has just expired. Any other file may hold a statement that the board refused only
-            // for being dated in the future. The board may yet accept that statement, so keep the file until the maximum age.
+            // Also delete the files of a suggestion that has just expired. Any other file may hold a message that the pool rejected only
+            // for being dated in the future. The pool may yet accept that message, so keep the file until the maximum age.
             if just_expired.contains(&id) || is_useless_consent || exceeds_max_age(&path, now) {
                 let _ = fs::remove_file(path);
                 self.handled_files.remove(&name);
@@ -304,13 +306,13 @@ impl StoredPool {
         }
     }
 
-    /// Whether this suggestion's file has been read and refused, and will not be retried.
+    /// Whether this suggestion's file has been read and rejected, and will not be retried.
     fn is_finally_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
         // Find the first handled file with this prefix; the set is sorted.
         let first_candidate = self.handled_files.range(prefix.clone()..).next();
         let was_handled = first_candidate.is_some_and(|name| name.starts_with(&prefix));
-        // If the file was handled but its suggestion is not on the board, the suggestion was refused.
+        // If the file was handled but its suggestion is not in the pool, the suggestion was rejected.
         was_handled && self.pool.entry(id).is_none()
     }
 

@@ -42,7 +42,7 @@ pub struct MembershipConfig {
     pub no_verify: bool,
 }
 
-/// The cluster as this node sees it.
+/// This node's membership in its cluster: the cluster lock, the node's key, and its position among the operators.
 pub struct Membership {
     /// The cluster lock. It has been verified, unless the operator turned the checks off. The builder registrations in the lock are an
     /// exception: `registrations` verifies them later.
@@ -107,7 +107,7 @@ impl Membership {
         validators(&self.lock)
     }
 
-    /// Returns this node's share of each validator.
+    /// Returns the public key of this node's share for each validator.
     pub fn shares(&self) -> Vec<(GroupKey, ShareKey)> {
         let own = usize::from(self.me.0);
         let shares = self.lock.validators.iter();
@@ -232,7 +232,7 @@ fn check_and_decode_keys(lock: &Lock, checks: &[Check], path: &Path) -> Result<K
 /// Reads a cluster lock without verifying it.
 ///
 /// # Errors
-/// The file cannot be read, or is no cluster lock.
+/// The file cannot be read, or is not a cluster lock.
 pub fn load_lock(path: &Path) -> Result<Lock, Error> {
     read_lock(path).map(|(lock, _)| lock)
 }
@@ -259,10 +259,10 @@ pub fn load_key(path: &Path) -> Result<NodeKey, Error> {
 
 /// Reads a secp256k1 key from a file with 64 hex digits.
 ///
-/// `what` is the file's name in error messages. `advice_if_missing` tells the operator what to do if the file does not exist.
+/// `what` is the file's name in error messages. `advice_if_missing` is the help text to show if the file does not exist.
 ///
 /// # Errors
-/// The file cannot be read, or holds no key.
+/// The file cannot be read, or does not contain a key.
 pub fn load_secret_key(
     what: &'static str,
     path: &Path,

@@ -11,7 +11,7 @@ use crate::{DataDirectory, Error, cluster_files, fees, names, prohibitions, repl
 /// The maximum size of a file that is checked for damage.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Returns a message for each file that is damaged or unreadable, and without which the node still starts.
+/// Returns a message for each damaged or unreadable file that does not prevent the node from starting.
 ///
 /// `fee_overrides` is the file that overrides the lock's fee recipients.
 pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<String> {
@@ -37,7 +37,7 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
     messages
 }
 
-/// Returns a message for each damaged file with which the node does not start.
+/// Returns a message for each damaged file that prevents the node from starting.
 pub fn find_blockers(data: &DataDirectory) -> Vec<String> {
     let errors = [prohibitions::left_lock(data).err(), replacement_proofs::checked_json(data).err()];
     errors.iter().flatten().map(Error::to_string).collect()

@@ -1,4 +1,4 @@
-//! The paths of a node's files.
+//! Resolves the paths of the files in a node's data directory.
 
 use std::path::{Path, PathBuf};
 
@@ -45,7 +45,7 @@ impl DataDirectory {
     /// ledger. A command-line flag can override some of these other paths, but this function ignores such flags.
     ///
     /// # Panics
-    /// The table lacks the name.
+    /// `name` is not in the table.
     pub fn path(&self, name: &str) -> PathBuf {
         let row = TABLE
             .iter()

@@ -74,7 +74,7 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// A closure returns this value to tell `publish` to move the draft directory into place.
+/// The value that a closure passed to `publish` returns to have the draft directory moved into place.
 const DRAFT_IS_COMPLETE: bool = true;
 
 /// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
@@ -129,7 +129,7 @@ pub fn write_tree<'a>(
     })
 }
 
-/// Writes the directories of all nodes into the draft. Returns `false` if the progress callback has asked to stop.
+/// Writes the directories of all nodes into the draft. Returns `false` if the progress callback requested a stop.
 fn write_nodes(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<bool, Error> {
     let WriteOptions { history, is_split, protection, passphrase, progress } = writing;
     let lock = &cluster.lock;
@@ -335,8 +335,8 @@ pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> 
     let overwrite = || {
         let file = fs::OpenOptions::new().write(true).open(path)?;
         let previous = fs::read(path)?;
-        // Truncate only after the write, so that the file is never empty and keeps its disk blocks. If the write fails, the former content
-        // can then be put back even on a full disk.
+        // Truncate only after the write, so that the file is never empty and keeps its disk blocks. If the write fails, the previous
+        // content can then be put back even on a full disk.
         let put = |bytes: &[u8]| {
             file.write_all_at(bytes, 0)?;
             file.set_len(bytes.len() as u64)?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use error_help::{About, Explain, Explanation};
 
-/// Why a file of a node cannot be used.
+/// An error while reading, writing or validating a node's files.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
@@ -82,14 +82,14 @@ pub enum Error {
     },
     /// There is neither a slashing ledger nor a declared signing history.
     NoLedger {
-        /// The expected path.
+        /// The path at which the ledger was expected.
         path: PathBuf,
     },
     /// The signing history of a validator is unknown.
     NoHistory {
-        /// The ledger.
+        /// The path of the ledger.
         path: PathBuf,
-        /// The validator.
+        /// The validator whose history is unknown.
         key: cluster::GroupKey,
     },
     /// A signing history must be imported, but its file cannot be renamed. The rename is what marks a file as imported.
@@ -106,7 +106,7 @@ pub enum Error {
     },
     /// The declared signing history was imported, but its file cannot be renamed to mark it as imported.
     Marking {
-        /// The declared history.
+        /// The path of the file with the signing history.
         path: PathBuf,
         /// The system's error.
         cause: io::Error,
@@ -116,12 +116,12 @@ pub enum Error {
         /// The directory.
         path: PathBuf,
     },
-    /// The operator stopped the writing of a directory.
+    /// The operator interrupted the command while it was writing a directory.
     Stopped {
         /// The directory.
         path: PathBuf,
     },
-    /// A killed run left a draft.
+    /// A killed process left a temporary draft directory behind. It may contain secret keys.
     Leftover {
         /// The draft directory.
         path: PathBuf,
@@ -138,14 +138,14 @@ pub enum Error {
     },
     /// The slashing ledger cannot be read through the running node that uses it.
     LedgerRead {
-        /// The ledger.
+        /// The path of the ledger.
         ledger: PathBuf,
         /// The cause, and what to do.
         why: Explanation,
     },
     /// A ceremony cannot control the slashing ledger.
     LedgerControl {
-        /// The ledger.
+        /// The path of the ledger.
         ledger: PathBuf,
         /// The hash of the cluster lock to which the ledger should belong.
         lock: eth::Root,

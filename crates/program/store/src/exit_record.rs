@@ -8,7 +8,7 @@ use reconfiguration::exit_record::ExitRecord;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The maximum size of the record's file. The file needs about 110 bytes per validator for each party that holds exit signatures.
+/// The maximum size of the record's file. The file needs about 110 bytes per validator for each holder of exit signatures.
 pub const MAX_BYTES: usize = 16 << 20;
 
 const WHAT: &str = "the exit record";

@@ -158,7 +158,7 @@ impl ExitStore {
         directory::sync_directory(&directory)
     }
 
-    /// Whether a note says that the operator does not want this exit.
+    /// Returns true if a marker file says that the operator has cancelled this exit.
     pub fn is_dropped(&self, key: &GroupKey, epoch: Epoch) -> bool {
         exits::is_dropped(*key, epoch, |note| crate::prohibitions::is_set(&self.note_path(note)))
     }

@@ -1,13 +1,13 @@
-//! The files about fee recipients and gas limits.
+//! Stores the validators' fee recipients and gas limits.
 //!
 //! | module | holds |
 //! |---|---|
-//! | this one | the registrations that the operators have signed since the cluster was made |
+//! | this one | the registrations that the operators have signed since the cluster was created |
 //! | `registrations` | the registrations in the cluster lock, and the newer ones that are in effect |
-//! | [`previous`] | how long a former fee recipient is still accepted |
+//! | [`previous`] | how long a previous fee recipient is still accepted |
 //! | `proposer_preferences` | the proposer preferences that were published (Gloas) |
 //!
-//! This module has no tasks and makes no requests. The code that follows changes of the fees in a running node is in `node::fees`.
+//! This module has no tasks and makes no requests. The code that follows fee changes in a running node is in `node::fees`.
 //!
 //! To change a validator's fees, the operators jointly sign a new registration. The newest registration replaces the registration in the
 //! cluster lock. A future-dated registration is ignored until its timestamp, so that it cannot override corrections made in the meantime.
@@ -50,7 +50,7 @@ pub fn latest_time() -> u64 {
     unix_now() + CLOCK_TOLERANCE_S
 }
 
-/// An entry of the file.
+/// One entry in the file of registration overrides, in Charon's format.
 #[derive(Serialize, Deserialize)]
 struct Entry {
     /// The version of the registration's format, which is always `v1`.
@@ -63,10 +63,10 @@ pub fn beside(lock_file: &Path) -> PathBuf {
     lock_file.with_file_name(names::FEE_OVERRIDES)
 }
 
-/// Reads the registrations in the file. A missing or empty file gives none.
+/// Reads the registrations in the file. A missing or empty file gives an empty list.
 ///
 /// # Errors
-/// The file cannot be read, or is no list of registrations.
+/// The file cannot be read, or is not a list of registrations.
 pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     const WHAT: &str = "builder registration list";
     let failed = |cause| Error::Read { what: WHAT, path: path.to_owned(), cause, help: "Check the path" };
@@ -160,8 +160,8 @@ pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
     Some(registration.message.gas_limit)
 }
 
-/// Whether a registered gas limit gives way to the network's schedule. If it equals Phalanx's default or the lock's default, assume that
-/// the operators did not choose it.
+/// Returns true if the network's gas limit schedule should override the `registered` limit. A limit that equals Phalanx's default or the
+/// lock's default is assumed not to be the operators' choice.
 pub(crate) fn follows_schedule(registered: u64, lock_default: Option<u64>) -> bool {
     registered == DEFAULT_GAS_LIMIT || Some(registered) == lock_default
 }
@@ -182,7 +182,7 @@ pub struct LastPaid {
 /// Reads the fee recipients that the node used most recently. Also returns the time at which they were stored. A validator is listed only
 /// if its recipient was changed after the cluster's creation.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
-    // Despite its name, the file of former fee recipients also lists the most recent ones.
+    // Despite its name, the file of previous fee recipients also lists the most recent ones.
     let path = previous::path(data);
     let written_at = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
     LastPaid { validators: previous::read(&path), noted: written_at }

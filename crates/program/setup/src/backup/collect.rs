@@ -1,4 +1,4 @@
-//! Gathers the files of a node, whether it runs or not.
+//! Collects a node's files for a backup, whether or not the node is running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -25,51 +25,51 @@ use super::content::{
 use super::error::Error;
 use super::keystores::Keystores;
 
-/// Longest file that is copied. No lock may be longer.
+/// Maximum size of a file that is copied into a backup. A cluster lock may not be larger than this.
 const MAX_FILE_BYTES: usize = 256 << 20;
 
-/// Where a node's files are.
+/// The locations of the files that go into a node's backup.
 #[derive(Clone, Debug)]
 pub struct Sources {
-    /// The node's directory.
+    /// The node's data directory.
     pub data: DataDirectory,
-    /// The node's private key.
+    /// The file with the node's private identity key.
     pub private_key_file: PathBuf,
-    /// The changed fee recipients.
+    /// The file of fee recipient overrides.
     pub overrides_file: PathBuf,
-    /// The directory of the keystores. It may be missing.
+    /// The keystore directory, which need not exist.
     pub keystores: Option<PathBuf>,
-    /// Their passphrase, if it is in none of the named files. It serves to check them, and does not go into the backup.
+    /// The keystore passphrase, if `named_files` has no passphrase file. It is only used to check the keystores, and is not backed up.
     pub passphrase: Option<Passphrase>,
-    /// The files of those [`NAMED_FILES`](super::content::NAMED_FILES) that are set.
+    /// The flag and path of each of the [`NAMED_FILES`](super::content::NAMED_FILES) that the operator has configured.
     pub named_files: Vec<(&'static str, PathBuf)>,
 }
 
-/// A backup, and what the operator has to know of it.
+/// A newly collected backup, with the details to report to the operator.
 pub struct Collected {
     /// The backup.
     pub backup: Backup,
-    /// The node's position among the operators.
+    /// The node's zero-based operator index.
     pub operator: usize,
-    /// The number of the lock's validators.
+    /// The number of validators in the cluster lock.
     pub validators: usize,
-    /// How many of them have no keystore in the backup.
+    /// The number of validators that have no keystore in the backup.
     pub without_keystore: usize,
     /// Whether keystores need a passphrase that is not in the backup.
     pub lacks_passphrase: bool,
-    /// The locks of which the backup has all of the node's key shares.
+    /// The hashes of the cluster locks for which the backup holds all of the node's key shares.
     pub with_shares: Vec<Root>,
-    /// What is wrong with files that are copied as they are. It must not keep the key shares from being saved.
+    /// Problems found in files that are copied verbatim. They are not errors, because they must not prevent a backup of the key shares.
     pub unusable: Vec<String>,
 }
 
 #[derive(Default)]
 struct Files(BTreeMap<String, Zeroizing<Vec<u8>>>);
 
-/// Reads all that a node needs.
+/// Reads all files that are needed to restore the node.
 ///
 /// # Errors
-/// A file cannot be read, or the files do not belong together. Or the node is in a ceremony, or in the middle of its switch.
+/// Fails if a file cannot be read, if the files are inconsistent, or if the node is in a ceremony or is switching to a new lock.
 pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     let data = &sources.data;
     let lock_file = sources.data.lock();
@@ -84,7 +84,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     let operator = usize::from(share.number() - 1);
     let lock_rotation = LockRotation::of(data);
     let next = lock_rotation.next_lock()?.map(|next| next.lock);
-    // Opening the keystores may take minutes, so a refusal comes before that if it can.
+    // Decrypting the keystores may take minutes, so fail early if possible.
     require_settled(sources, &lock, next.is_some(), None)?;
 
     let mut files = Files::default();
@@ -167,7 +167,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares, unusable })
 }
 
-/// Checks that no change of the cluster is making key shares that the backup would lack, or is moving them.
+/// Checks that no cluster change is in progress that creates key shares which the backup would miss, or that is moving key shares.
 fn require_settled(
     sources: &Sources,
     lock: &Lock,
@@ -240,7 +240,8 @@ impl Files {
         }
     }
 
-    /// Copies the files of a directory whose names begin so, and which a backup can have under this prefix.
+    /// Copies the files in `directory` whose names start with `start` into the backup, under the path `prefix`. Skips files that are not
+    /// allowed in a backup.
     fn copy_all(&mut self, directory: &Path, prefix: &str, start: &str) -> Result<(), Error> {
         if !exists(directory)? {
             return Ok(());
@@ -266,7 +267,7 @@ impl Files {
         self.0.extend(files.into_iter().map(|(name, bytes)| (format!("{directory}/{name}"), bytes)));
     }
 
-    /// Copies what the switch to the next lock needs, except for its keystores, which it returns.
+    /// Copies the files needed to switch to the next lock. The new keystores are returned instead of copied.
     fn copy_next(
         &mut self,
         lock_rotation: &LockRotation,

@@ -1,4 +1,4 @@
-//! What a backup holds, and which names its files may have.
+//! The contents of a backup: its manifest, its format versions, and the file paths that it may contain.
 
 use std::collections::BTreeMap;
 
@@ -8,32 +8,33 @@ use store::row::{Backup as Fate, Shape};
 use store::{lock_rotation, names};
 use zeroize::Zeroizing;
 
-/// The latest format that this release writes and reads. One with other files gets the next number.
+/// The latest backup format version that this release reads and writes. Increment it when the set of files changes.
 pub(super) const FORMAT: u64 = 6;
 
-/// How the note of a dropped exit ends. Format 1 lacks these.
+/// The suffix of the marker file for a dropped exit. Format 1 does not have these files.
 const DROPPED: &str = ".dropped";
 
-/// The files of a change that waits for its switch, beside the ceremony's result. The journal is left out: the result replaces it.
+/// The files of a pending cluster change that are stored next to the ceremony's output directory. The journal is omitted because the output
+/// supersedes it.
 pub(super) const BESIDE_RESULT: [&str; 3] =
     [names::SUGGESTION, lock_rotation::PREVIOUS_LOCK, names::PEER_ADDRESSES];
 
-/// The files of that result which the switch needs, beside the keystores.
+/// The files in the ceremony's output directory, other than keystores, that are needed to switch to the next lock.
 pub(super) const IN_RESULT: [&str; 2] = [names::LOCK, names::SIGNING_HISTORY];
 
-/// The first file of the archive.
+/// The name of the manifest, which is the first file in the archive.
 pub(super) const MANIFEST: &str = "backup.json";
 
-/// The ledger's highest signatures, as an EIP-3076 file. No node imports a file of this name by itself.
+/// The EIP-3076 file with the ledger's highest signed blocks and attestations. Nodes never import a file of this name automatically.
 pub(super) const LEDGER_HISTORY: &str = "ledger-history.json";
 
-/// The flag that names the file with the passphrase of the keystores.
+/// The flag for the path of the keystore passphrase file.
 pub const KEYSTORES_PASSPHRASE: &str = "validator-keys-password-file";
 
-/// The flag that names the file with the token of the keymanager. Format 4 lacks that file.
+/// The flag for the path of the keymanager token file. Backups include this file from format 5 on.
 pub(super) const KEYMANAGER_TOKEN: &str = "switch-keymanager-token-file";
 
-/// The flags that name further files, without which the node would not start or not sign.
+/// The flags that point to additional files which the node needs in order to start or sign.
 pub const NAMED_FILES: [&str; 8] = [
     KEYSTORES_PASSPHRASE,
     KEYMANAGER_TOKEN,
@@ -45,32 +46,33 @@ pub const NAMED_FILES: [&str; 8] = [
     "vc-tls-client-ca-file",
 ];
 
-/// Where the file that this flag names is in a backup, and in a restored directory.
+/// Returns the relative path, in a backup or a restored directory, of the file that `flag` points to.
 pub fn named_file(flag: &str) -> String {
     format!("{}/{flag}", names::NAMED_FILES)
 }
 
-/// Where a file of the ceremony's result is in a backup.
+/// Returns the path in a backup of the ceremony's output file `name`.
 pub(super) fn in_result(name: &str) -> String {
     format!("{}/{}/{name}", names::NEXT, lock_rotation::OUTPUT)
 }
 
-/// What a backup says about itself.
+/// A backup's metadata, stored as the first file in the archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     pub(super) format: u64,
-    /// When it was made, in Unix seconds.
+    /// When the backup was created, in Unix seconds.
     pub made_at: u64,
-    /// The hash of its cluster lock.
+    /// The hash of the backup's cluster lock.
     pub lock_hash: Root,
-    /// The handover that the ledger had promised, if any.
+    /// The ledger's promise to stop signing with the backed-up key shares after a given epoch, if it had made one.
     pub handover: Option<Promise>,
-    /// Whether it has all of the node's key shares, and each keystore has opened. Releases up to 0.2.0 neither write nor read this.
+    /// True if the backup has all of the node's key shares, and every keystore was decrypted successfully. Releases up to 0.2.0 neither
+    /// write nor read this field.
     #[serde(default)]
     pub(super) shares_verified: bool,
 }
 
-/// A [`slashing::Handover`] in a file.
+/// The serialized form of a [`slashing::Handover`]: the ledger's promise to stop signing with the current key shares after an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promise {
     /// The last epoch in which the key shares sign.
@@ -78,40 +80,41 @@ pub struct Promise {
     pub(super) slots_per_epoch: std::num::NonZeroU64,
 }
 
-/// The content of a backup. It has no `Debug`, because it holds keys.
+/// The decrypted contents of a backup. It does not implement `Debug`, because it holds keys.
 #[derive(PartialEq, Eq)]
 pub struct Backup {
-    /// What it says about itself.
+    /// The backup's metadata.
     pub manifest: Manifest,
-    /// By their paths in the archive, all of which pass [`is_known`]. A restore may add a parcel and its lock.
+    /// The file contents, keyed by path in the archive. Every path passes [`is_known`]. A restore may add a share bundle and its lock.
     pub(super) files: BTreeMap<String, Zeroizing<Vec<u8>>>,
 }
 
 impl Backup {
-    /// The content of a file.
+    /// Returns the contents of the file `name`, if the backup has it.
     pub fn file(&self, name: &str) -> Option<&[u8]> {
         self.files.get(name).map(|bytes| bytes.as_slice())
     }
 
-    /// Replaces the content of a file that the backup has.
+    /// Replaces the contents of the file `name`. Does nothing if the backup has no such file.
     pub fn replace(&mut self, name: &str, bytes: Vec<u8>) {
         if let Some(file) = self.files.get_mut(name) {
             *file = Zeroizing::new(bytes);
         }
     }
 
-    /// Whether it was made between a ceremony and the switch, and so has the next lock with its key shares too.
+    /// Returns true if the backup was taken between a ceremony and the switch to its new lock, and so also has that lock and its key
+    /// shares.
     pub fn has_next_lock(&self) -> bool {
         self.files.keys().any(|name| name.starts_with(names::NEXT))
     }
 
-    /// The number of its keystores.
+    /// Returns the number of keystores in the backup.
     pub fn keystores(&self) -> usize {
         self.files.keys().filter(|name| name.starts_with(names::KEYSTORES) && name.ends_with(".json")).count()
     }
 }
 
-/// The first format that has the file or directory of this name. `None` if no backup has it.
+/// Returns the first backup format that includes this file or directory, or `None` if it is never backed up.
 fn first_format(name: &str) -> Option<u64> {
     match names::TABLE.iter().find(|row| row.name == name)?.backup {
         Fate::Copied(format) | Fate::Built(format) => Some(format),
@@ -119,7 +122,7 @@ fn first_format(name: &str) -> Option<u64> {
     }
 }
 
-/// The first format that has all these files, so that as many releases as possible restore the backup.
+/// Returns the oldest format that supports all of `paths`, so that as many releases as possible can restore the backup.
 pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
     let since = |path: &String| {
         if *path == named_file(KEYMANAGER_TOKEN) {
@@ -133,7 +136,7 @@ pub(super) fn format_for<'a>(paths: impl Iterator<Item = &'a String>) -> u64 {
     paths.map(since).max().unwrap_or(1)
 }
 
-/// Whether a backup can have a file of this path. Nothing else is ever written, so no path leads out of the directory.
+/// Returns true if `path` is allowed in a backup. No other path is ever written, which prevents path traversal.
 pub(super) fn is_known(path: &str) -> bool {
     let is_plain = |name: &str, start: &str, end: &str| {
         let is_usual = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);

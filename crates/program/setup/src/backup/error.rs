@@ -1,22 +1,22 @@
-//! Why a backup cannot be made or restored. Each message says what to do.
+//! Errors from creating or restoring a backup. Each message says what to do.
 
 use error_help::{Explain, Explanation};
 
-/// Why a backup cannot be made or restored.
+/// An error while creating or restoring a backup.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum Error {
-    /// The node's files would not make a backup that restores.
+    /// The node's files are in a state that would not produce a restorable backup.
     Unfit(Explanation),
-    /// The file is something else than a backup.
+    /// The file is not a backup.
     NoBackup(String),
-    /// The passphrase does not open the file. The format cannot tell that from damage in the header.
+    /// The passphrase does not decrypt the file. The format cannot distinguish this from a corrupt header.
     WrongPassphrase,
     /// The file has changed since it was written.
     Damaged(String),
-    /// A parcel does not give this backup newer key shares.
+    /// The share bundle cannot be used to update this backup's key shares.
     ShareBundle(Explanation),
-    /// The file is beyond a limit, or of a later release.
+    /// The file exceeds a limit, or was written by a later release.
     Unsupported(Explanation),
     /// A keystore or a password cannot be read.
     Keystores(#[from] custody::Error),

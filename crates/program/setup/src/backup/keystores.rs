@@ -1,5 +1,5 @@
-//! Reads the keystores for a backup, and tests that each keystore decrypts. Once a backup exists, the node deletes its former key shares.
-//! The backup must therefore be usable.
+//! Reads the keystores for a backup, and tests that each one decrypts. The backup must be usable, because the node deletes its old key
+//! shares once a backup exists.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;

@@ -1,4 +1,4 @@
-//! Makes a node's directory from a backup.
+//! Recreates a node's data directory from a backup.
 
 use std::path::Path;
 
@@ -11,20 +11,20 @@ use store::{DataDirectory, backups, directory, names};
 use super::content::{Backup, LEDGER_HISTORY, in_result};
 use super::error::Error;
 
-/// The node that was restored.
+/// A summary of the node that was restored from a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Restored {
-    /// Its position among the operators.
+    /// The node's zero-based operator index.
     pub operator: usize,
-    /// The number of its validators.
+    /// The number of validators in the restored cluster lock.
     pub validators: usize,
 }
 
-/// Writes the node into a directory that must not exist, or be empty: completely, or not at all. The node is marked as restored, so
-/// its start takes the precautions of docs/protocol/rollback-check.md.
+/// Atomically restores the backup into the directory `place`, which must be empty or not exist. The node is marked as restored, so it takes
+/// the precautions in docs/protocol/rollback-check.md when it starts.
 ///
 /// # Errors
-/// The backup lacks a file, or its files do not belong together. Or the directory is not free, or cannot be written.
+/// Fails if the backup is incomplete or inconsistent, or if the directory is not empty or cannot be written.
 pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
     let (lock, node) = backup.membership()?;
     let share = lock.share_index(&node).map_err(|_| damaged(names::PRIVATE_KEY))?;
@@ -59,7 +59,7 @@ pub fn restore(backup: &Backup, place: &Path) -> Result<Restored, Error> {
 }
 
 impl Backup {
-    /// Its lock, and the public key of its node.
+    /// Returns the backup's cluster lock and the node's public identity key.
     pub(super) fn membership(&self) -> Result<(Lock, NodePublicKey), Error> {
         let lock = self.file(names::LOCK).and_then(|json| Lock::parse(json).ok());
         let lock = lock
@@ -76,7 +76,7 @@ fn damaged(name: &str) -> Error {
     Error::Damaged(format!("{name} is missing or belongs to a different node"))
 }
 
-/// The backup's next lock, if all is there that this node's switch to it needs.
+/// Returns the backup's next lock, if the backup has everything that this node needs to switch to it.
 fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock> {
     let beside = |name: &str| backup.file(&format!("{}/{name}", names::NEXT));
     let next = Lock::parse(backup.file(&in_result(names::LOCK))?).ok()?;
@@ -91,7 +91,8 @@ fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock>
     if is_whole { Some(next) } else { None }
 }
 
-/// The new ledger knows only the validators that the old one knew, so that the history of others still has to be declared.
+/// Creates the restored ledger from `history`. It only contains the validators that the old ledger knew, so the signing history of any
+/// other validator must still be declared.
 fn write_ledger(path: &Path, backup: &Backup, history: &Interchange) -> Result<(), store::Error> {
     let owner = Owner {
         genesis_validators_root: history.metadata.genesis_validators_root,

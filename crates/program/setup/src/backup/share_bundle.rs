@@ -1,6 +1,6 @@
-//! Creates and opens *parcels*. A parcel holds a node's current key shares in encrypted form. Each backup of the node contains a recovery
-//! key that decrypts the parcel. So a node that is restored from an older backup can still get its current shares. `reconfiguration::parcel` defines
-//! a parcel's format, and decides which parcels a node accepts.
+//! Creates and opens *share bundles*. A bundle holds a node's current key shares in encrypted form. Each backup of the node contains a
+//! recovery key that decrypts the bundle, so a node that is restored from an older backup can still get its current shares.
+//! `reconfiguration::share_bundle` defines the bundle format, and decides which bundles a node accepts.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ const OLD_BACKUP_HAS_NO_RECOVERY_KEY: &str =
 
 const TOO_MANY_VALIDATORS_FOR_ONE_BUNDLE: &str = "the cluster has too many validators for a share bundle";
 
-/// The plaintext of a parcel. The type does not implement `Debug`, because it holds key shares.
+/// The plaintext of a share bundle. The type does not implement `Debug`, because it holds key shares.
 pub struct Content {
     /// The node's shares, in the lock's order.
     pub shares: NodeShares,
@@ -32,10 +32,10 @@ pub struct Content {
 }
 
 impl Content {
-    /// Encrypts the content to the recovery keys `recipients`, and signs the parcel with the node's identity key.
+    /// Encrypts the content to the recovery keys `recipients`, and signs the bundle with the node's identity key.
     ///
     /// # Errors
-    /// No recovery key is valid, or the cluster has too many validators for one parcel.
+    /// No recovery key is valid, or the cluster has too many validators for one bundle.
     pub fn seal(
         &self,
         lock: &Lock,
@@ -64,7 +64,7 @@ impl Content {
     }
 }
 
-/// A restored node that is looking for a *parcel*, which is an encrypted copy of its newer key shares.
+/// A restored node that is looking for a share bundle, which is an encrypted copy of its newer key shares.
 pub struct Recovering<'a> {
     /// The cluster lock that was restored from the backup. The cluster may have replaced this lock since.
     pub lock: &'a Lock,
@@ -79,14 +79,14 @@ pub struct Recovering<'a> {
 }
 
 impl Recovering<'_> {
-    /// Checks the parcel's label, and decrypts the parcel. Use [`Recovering::open`] to also check the shares against their cluster lock.
+    /// Checks the bundle's label, and decrypts the bundle. Use [`Recovering::open`] to also check the shares against their cluster lock.
     ///
     /// # Errors
-    /// [`Error::ShareBundle`]: the parcel belongs to another node, is outdated, or was not encrypted for this backup.
+    /// [`Error::ShareBundle`]: the bundle belongs to another node, is outdated, or was not encrypted for this backup.
     pub fn decrypt(&self, bundle: &ShareBundle) -> Result<Content, Error> {
         let Label { generation, node, .. } = bundle.label();
         if node != self.node {
-            // Parcel files are named by operator number, so the error can say which file to fetch.
+            // Bundle files are named by operator number, so the error can say which file to fetch.
             return Err(Error::ShareBundle(
                 "it belongs to another operator. Use the file with your operator number in the current cluster"
                     .into(),
@@ -103,16 +103,16 @@ impl Recovering<'_> {
         ))
     }
 
-    /// Decrypts a parcel of key shares, and checks that the shares belong to `new_lock`.
+    /// Decrypts a share bundle, and checks that the shares belong to `new_lock`.
     ///
     /// # Errors
-    /// The errors of [`Recovering::decrypt`]. Also fails if the parcel was made for another lock, or if `new_lock` is invalid. The
-    /// validators in `new_lock` must match those in the restored lock, `self.lock`, although `new_lock` may add more at the end. The parcel
+    /// The errors of [`Recovering::decrypt`]. Also fails if the bundle was created for another lock, or if `new_lock` is invalid. The
+    /// validators in `new_lock` must match those in the restored lock, `self.lock`, although `new_lock` may add more at the end. The bundle
     /// must hold exactly the key shares that `new_lock` lists for this node.
     pub fn open(&self, bundle: &ShareBundle, new_lock: &Lock) -> Result<Content, Error> {
         let content = self.decrypt(bundle)?;
         let generation = bundle.label().generation;
-        // Check that the parcel was made for `new_lock`.
+        // Check that the bundle was created for `new_lock`.
         let generation_of_new_lock = Generation::of(new_lock, generation.last_old_epoch);
         if generation_of_new_lock != generation {
             return Err(Error::ShareBundle(WRONG_LOCK.into()));
@@ -139,13 +139,13 @@ impl Recovering<'_> {
         Ok(content)
     }
 
-    /// Returns the signing history to import before the node switches from this backup's lock to the parcel's lock, `new_lock`.
+    /// Returns the signing history to import before the node switches from this backup's lock to the bundle's lock, `new_lock`.
     ///
-    /// If the parcel has new key shares and states the old shares' last epoch, the history forbids signing up to and including that epoch.
+    /// If the bundle has new key shares and states the old shares' last epoch, the history forbids signing up to and including that epoch.
     /// Otherwise, the history has one empty entry per added validator.
     ///
-    /// The returned history lacks whatever the node signed between the backup and the restore. So before the node signs again, it asks its
-    /// peers for those signatures.
+    /// The returned history does not cover what the node signed between the backup and the restore, so the node requests those signatures
+    /// from its peers before it signs again.
     pub fn history(&self, bundle: &ShareBundle, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = bundle.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);
@@ -180,22 +180,22 @@ impl Backup {
         self.manifest.format = format_for(self.files.keys());
     }
 
-    /// Checks a parcel of newer key shares, and the matching cluster lock `new_lock`. Then adds both to the files that will be restored.
-    /// When the restored node starts, it adopts the parcel and the lock as if a peer had sent them.
+    /// Checks a bundle of newer key shares and the matching cluster lock `new_lock`, then adds both to the files that will be restored.
+    /// When the restored node starts, it adopts the bundle and the lock as if a peer had sent them.
     ///
     /// # Errors
-    /// The backup is damaged or has no recovery key, or [`Recovering::open`] refuses the parcel.
+    /// The backup is damaged or has no recovery key, or [`Recovering::open`] rejects the bundle.
     pub fn add_bundle(&mut self, bundle: &ShareBundle, new_lock: &Lock) -> Result<(), Error> {
         let (lock, node) = self.membership()?;
         let secret_file = self
             .file(names::RECOVERY_SECRET)
             .ok_or(Error::ShareBundle(OLD_BACKUP_HAS_NO_RECOVERY_KEY.into()))?;
-        // The parcel must be newer than the key shares in the backup. The file `SHARES_BEGIN` says when those shares began to sign.
+        // The bundle must be newer than the key shares in the backup. The file `SHARES_BEGIN` says when those shares began to sign.
         let generation =
             recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
         let secret = RecoverySecret::parse(secret_file);
         let recovering = Recovering { lock: &lock, generation, last_epoch: None, node, secret: &secret };
-        // Open the parcel only to check it. The restored node decrypts it again.
+        // Open the bundle only to check it. The restored node decrypts it again.
         recovering.open(bundle, new_lock)?;
         // The `BROUGHT_*` files hold what the operator has supplied by hand.
         self.files.insert(names::SUPPLIED_SHARE_BUNDLE.to_owned(), bundle.to_json().into());

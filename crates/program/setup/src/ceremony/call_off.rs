@@ -1,4 +1,4 @@
-//! Tells the operators who wait in a ceremony that the set-up which led to it has ended.
+//! Notifies operators who are already waiting in a ceremony that the cluster setup which led to it was aborted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use qbft::PeerIndex;
 
 use crate::Error;
 
-/// How the reason begins with which a node gives up a ceremony because its set-up has ended.
+/// The prefix of the reason that a node sends when it leaves a ceremony because cluster setup was aborted.
 const ENDED: &str = "the set-up has ended: ";
 
-/// How long one attempt lasts. Peers dial each other every second.
+/// How long each attempt to notify the peers lasts. Peers dial each other every second.
 const ATTEMPT: Duration = Duration::from_secs(8);
 
-/// Why a set-up ends when an invitation is used twice.
+/// Returns the reason for aborting setup after `operator`'s invitation was used twice.
 pub(crate) fn used_twice(operator: PeerIndex) -> String {
     format!(
         "two nodes used the invitation for operator {operator}, so someone else may have it. Start over with new invitations and send \
@@ -23,24 +23,24 @@ pub(crate) fn used_twice(operator: PeerIndex) -> String {
     )
 }
 
-/// Why the set-up has ended, if that is why a ceremony has failed.
+/// Returns the reason why setup was aborted, if that is what made the ceremony fail.
 pub fn end_of_set_up(failure: &Error) -> Option<&str> {
     let Error::CeremonyFailed { why } = failure else { return None };
     Some(why.split_once(ENDED)?.1)
 }
 
-/// Gives up a ceremony that is at this stage, and returns the reason as peers get it.
+/// Aborts a ceremony that is at `stage`, and returns the reason as it was sent to the peers.
 pub(super) fn give_up(host: &Host, stage: Stage, why: &str) -> String {
     let why = format!("{ENDED}{why}");
     host.give_up(&why);
     if stage == Stage::Gathering {
-        // Before a node's first step, peers of all releases take its reason for a refusal that may pass, and go on waiting.
+        // Until this node announces its first step, peers of all releases treat the reason as a temporary rejection and keep waiting.
         host.send(&Output::Step(Stage::Keys.step()));
     }
     why
 }
 
-/// Makes one attempt to tell these operators. Returns all that have answered by giving up too.
+/// Makes one attempt to notify the `waiting` operators that setup was aborted. Returns every operator that responded by aborting too.
 pub(crate) async fn call_off(
     config: Config,
     why: &str,

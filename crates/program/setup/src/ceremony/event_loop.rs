@@ -1,4 +1,4 @@
-//! The event loop of a ceremony: journals and applies what happens, and carries out the ceremony's outputs.
+//! The event loop of a ceremony. It journals and applies incoming events, and executes the ceremony's outputs.
 
 use std::time::Duration;
 
@@ -20,19 +20,19 @@ use super::local_jobs::LocalJobs;
 use super::operator_names::OperatorNames;
 use crate::Error;
 
-/// Events that are written to disk together, at most.
+/// Maximum number of events that are written to the journal in one batch.
 const BATCH: usize = 256;
 
 /// How long a peer may take before it is shown as missing.
 const MISSING_AFTER: Duration = Duration::from_secs(2);
 
-/// How long a node that needs nothing more waits for its peers to leave. They may be gone already.
+/// How long a node that has finished waits for its peers to leave. They may be gone already.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a node waits for all operators to come before it says for how long it will.
+/// How long a node waits for all operators to connect before it shows the deadline to its operator.
 const STILL_WAITING_AFTER: Duration = Duration::from_secs(15);
 
-/// How long a node that gives up stays at least. A peer that took this for a refusal asks again after a second.
+/// Minimum time that a node stays connected after aborting. A peer that mistook the abort for a rejection retries after a second.
 const PEER_RETRY_WINDOW: Duration = Duration::from_secs(2);
 
 pub(super) struct CeremonyLoop {
@@ -159,8 +159,7 @@ impl CeremonyLoop {
         }
     }
 
-    /// The current stage and the missing peers. Right after a change of stage all peers are missing for a moment, so none is
-    /// listed.
+    /// Returns the current stage and the missing peers. Right after a stage change every peer is briefly missing, so none are listed.
     fn progress(&self, ceremony: &JournaledCeremony) -> Progress {
         let waiting = ceremony.waiting();
         let is_new = !matches!(&self.shown, Some(Progress::Waiting { stage, .. }) if *stage == waiting.stage);
@@ -172,7 +171,7 @@ impl CeremonyLoop {
         Progress::Waiting { stage: waiting.stage, missing }
     }
 
-    /// Whether to show the progress at once. That is done for a new stage, and for every peer that joins at the beginning.
+    /// Returns true if `progress` should be shown immediately, which applies to a new stage and to each peer that connects at the start.
     fn is_due(&self, progress: &Progress) -> bool {
         match (&self.shown, progress) {
             (Some(shown), progress) if shown == progress => false,
@@ -196,15 +195,15 @@ impl CeremonyLoop {
     }
 }
 
-/// The peers that have not left at the last stage. This node only stays to announce that it is done, and after a restart of this
-/// node the peers may be gone.
+/// Returns the peers that have not left yet, if the ceremony is in its last stage. This node only stays to announce that it is done, and
+/// the peers may already be gone if this node has restarted.
 fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
     let Waiting { stage, mut peers } = ceremony.waiting();
     peers.retain(|_| stage == Stage::Leaving);
     peers
 }
 
-/// Waits for events that concern the ceremony, and returns all that have arrived. `None` if the network has stopped.
+/// Waits for network events that are inputs to the ceremony, and returns them as a batch. Returns `None` if the network has stopped.
 async fn next(
     names: &mut OperatorNames,
     events: &mut mpsc::Receiver<Event>,

@@ -1,8 +1,7 @@
-//! Brings changed fee recipients and gas limits into the directory that a change of the cluster writes.
+//! Carries changed fee recipients and gas limits over to the directory that a cluster change writes.
 //!
-//! The new lock repeats the registrations of the old one, so without this the first fee recipients would hold again. Each
-//! node takes the newest registration that it has or that any peer has. One operator that knows a change and answers is enough,
-//! whatever the others send.
+//! The new lock repeats the old lock's registrations, so the original fee recipients would otherwise apply again. Each node keeps the
+//! newest registration that it or any peer has. It is enough that one operator has the change and responds, whatever the others send.
 
 use std::path::PathBuf;
 
@@ -17,26 +16,26 @@ use store::{DataDirectory, cluster_files, names};
 
 use crate::Error;
 
-/// Where the running node keeps its changed fee recipients.
+/// The locations of the running node's fee recipient files.
 #[derive(Clone, Debug)]
 pub struct FeeFiles {
-    /// The changed registrations. The file need not exist.
+    /// The file of registrations that override those in the lock. It need not exist.
     pub overrides_file: PathBuf,
-    /// The node's directory, with the former fee recipients.
+    /// The node's data directory, which holds the list of previous fee recipients.
     pub data: DataDirectory,
 }
 
-/// The handover of one ceremony. For a new cluster it does nothing.
+/// Carries fee recipient overrides through one ceremony. Does nothing for a new cluster.
 pub(super) struct FeeHandover {
     running: Option<(Lock, FeeFiles)>,
-    /// What counted in the operator's file when the ceremony began.
+    /// The valid registrations in the operator's overrides file when the ceremony started.
     at_start: Vec<SignedValidatorRegistration>,
-    /// Why the new directory may lack a change.
+    /// Reasons why the output directory may be missing a fee recipient change.
     doubts: Mutex<Vec<String>>,
 }
 
 impl FeeHandover {
-    /// Reads the operator's file, so that a damaged one is refused before anything is promised.
+    /// Reads the operator's overrides file, so that a corrupt file is rejected before the ledger promises anything.
     pub(super) fn begin(lock: Option<&Lock>, files: Option<&FeeFiles>) -> Result<FeeHandover, Error> {
         let running = lock.cloned().zip(files.cloned());
         let at_start = match &running {
@@ -46,12 +45,12 @@ impl FeeHandover {
         Ok(FeeHandover { running, at_start, doubts: Mutex::default() })
     }
 
-    /// What this operator sends to its peers: the newest registration of each validator.
+    /// Returns the registrations to send to peers: the newest one for each validator.
     pub(super) fn offer(&self) -> Vec<SignedValidatorRegistration> {
         fees::newest(self.at_start.iter().copied()).into_values().collect()
     }
 
-    /// What the peers have, not verified.
+    /// Fetches the peers' registrations, without verifying them.
     pub(super) async fn of_peers(&self, plan: &Plan, host: &Host) -> Vec<SignedValidatorRegistration> {
         let Some((lock, _)) = &self.running else { return Vec::new() };
         let send = |peer| async move {
@@ -61,7 +60,7 @@ impl FeeHandover {
         self.on_response(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(send)).await)
     }
 
-    /// Joins the answers of the named peers, and notes who gave none.
+    /// Merges the peers' responses, and records a warning about any peer that did not respond.
     fn on_response(
         &self,
         responses: Vec<(String, Option<Vec<SignedValidatorRegistration>>)>,
@@ -77,14 +76,14 @@ impl FeeHandover {
         responses.into_iter().filter_map(|(_, response)| response).flatten().collect()
     }
 
-    /// Notes why the new directory may lack a change.
+    /// Records a reason why the output directory may be missing a fee recipient change.
     pub(super) fn doubt(&self, why: String) {
         if self.running.is_some() {
             self.doubts.lock().push(why);
         }
     }
 
-    /// The warnings for the operator, each with its remedy.
+    /// Returns the warnings for the operator, each with a suggested fix.
     pub(super) fn warnings(&self) -> Vec<String> {
         let warning = |why: &String| {
             format!(
@@ -95,8 +94,9 @@ impl FeeHandover {
         self.doubts.lock().iter().map(warning).collect()
     }
 
-    /// The files for the new directory; none if nothing has changed. The operator's file is read again, because it may have
-    /// changed while the ceremony waited. Damage to it must not keep the new shares from being stored.
+    /// Returns the fee recipient files for the output directory, or none if there are no overrides. Rereads the operator's overrides file,
+    /// which may have changed during the ceremony. A corrupt file is only a warning here, because it must not prevent storing the new
+    /// shares.
     pub(super) fn files(&self, of_peers: Vec<SignedValidatorRegistration>) -> Result<Vec<Artefact>, Error> {
         let Some((lock, files)) = &self.running else { return Ok(Vec::new()) };
         let own = fees::read(&files.overrides_file).unwrap_or_else(|error| {
@@ -120,7 +120,7 @@ impl FeeHandover {
     }
 }
 
-/// The valid registrations that hold now, and after them those that are due soon.
+/// Returns the valid registrations that are in effect now, followed by those that take effect soon.
 fn holding(
     lock: &Lock,
     files: &FeeFiles,

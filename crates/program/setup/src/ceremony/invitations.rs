@@ -1,4 +1,5 @@
-//! Detects a connection with an invitation's key after all operators have joined. It shows that a third party has the invitation.
+//! Detects a connection that uses an invitation's key after all operators have joined. That means someone else has a copy of the
+//! invitation.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +10,17 @@ use tokio::sync::mpsc;
 
 use super::call_off::used_twice;
 
-/// Refused connections that wait to be looked at. Whoever is refused connects again.
+/// Capacity of the queue of rejected connections. An overflow is harmless, because a rejected peer reconnects.
 const REFUSED: usize = 16;
 
-/// The invitations with which the operators joined. Their own nodes no longer use them.
+/// Watches for reuse of the invitations that the operators joined with. Their own nodes no longer use them.
 pub(super) struct UsedInvitations {
     operators: BTreeMap<PeerId, PeerIndex>,
     refused: mpsc::Receiver<PeerId>,
 }
 
 impl UsedInvitations {
-    /// Makes the host report the connections that it refuses.
+    /// Configures `host` to report rejected connections, so that they can be matched against `invitations`.
     pub(super) fn watch(
         invitations: &BTreeMap<PeerIndex, NodePublicKey>,
         host: &mut HostConfig,
@@ -30,7 +31,7 @@ impl UsedInvitations {
         UsedInvitations { operators, refused }
     }
 
-    /// Waits until somebody uses an invitation again, and says whose it is.
+    /// Waits until an invitation is reused, and returns an error message that identifies its operator.
     pub(super) async fn used_again(&mut self) -> String {
         while let Some(refused) = self.refused.recv().await {
             if let Some(operator) = self.operators.get(&refused) {

@@ -1,4 +1,4 @@
-//! The entries of the ceremony's journal. An entry is a letter for its kind, the peer's number, and the content.
+//! Encodes the entries of the ceremony's journal. Each entry consists of a one-letter tag, the peer's index, and a payload.
 
 use custody::Entry;
 use dkg::Input;
@@ -7,10 +7,10 @@ use qbft::PeerIndex;
 use wire::ceremony::{Channel, Codec, IncomingMessage};
 use zeroize::Zeroizing;
 
-/// Stands for the peer in entries about this node itself.
+/// The placeholder peer index for entries about this node itself.
 const NO_PEER: PeerIndex = PeerIndex(u8::MAX);
 
-/// An input of the ceremony, as it is stored.
+/// An input to the ceremony, in the form in which the journal stores it.
 #[derive(Debug)]
 pub(super) enum JournalEntry {
     Joined(PeerIndex),
@@ -28,7 +28,7 @@ pub(super) enum JournalEntry {
 }
 
 impl JournalEntry {
-    /// Stores frames as received, so that a replay decodes the same bytes.
+    /// Encodes the entry for the journal. Frames are stored exactly as received, so that a replay decodes the same bytes.
     pub(super) fn encode(&self) -> Entry {
         let entry = |kind: u8, peer: PeerIndex, rest: &[u8]| [&[kind, peer.0][..], rest].concat();
         Zeroizing::new(match self {
@@ -51,7 +51,7 @@ impl JournalEntry {
         })
     }
 
-    /// `None` if the entry is damaged.
+    /// Decodes a journal entry. Returns `None` if it is corrupt.
     pub(super) fn decode(entry: &[u8]) -> Option<JournalEntry> {
         match entry {
             b"s" => return Some(JournalEntry::Stored),

@@ -1,4 +1,4 @@
-//! A ceremony with its journal: every input is on disk before the ceremony acts on it.
+//! Wraps a ceremony with a write-ahead journal: every input is on disk before the ceremony acts on it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
@@ -15,8 +15,8 @@ use wire::ceremony::{Channel, Codec, IncomingMessage};
 use super::journal_entry::JournalEntry;
 use crate::Error;
 
-/// Bytes of frames that a peer may add to the journal, at least and for each pair of validator and operator. A ceremony needs
-/// about a kilobyte for each pair, and peers repeat everything after a lost connection.
+/// The base quota of frame bytes that a peer may add to the journal. `QUOTA_FOR_EACH` is added for each (validator, operator) pair. A
+/// ceremony needs about a kilobyte per pair, and peers resend everything after a lost connection.
 const MIN_QUOTA: usize = 64 << 20;
 const QUOTA_FOR_EACH: usize = 64 << 10;
 
@@ -25,14 +25,14 @@ pub(super) struct JournaledCeremony {
     codec: Codec,
     /// Bytes of frames received from each peer.
     received: BTreeMap<PeerIndex, usize>,
-    /// The limit for each peer.
+    /// Maximum frame bytes accepted from each peer.
     quota: usize,
     /// Digests of the frames in the journal. Peers send all frames again after a lost connection.
     known: BTreeSet<[u8; 32]>,
 }
 
 impl JournaledCeremony {
-    /// Starts a ceremony, or resumes it from its journal. Returns the outputs to carry out first.
+    /// Starts a ceremony, or resumes it from its journal. Also returns the initial outputs to execute.
     pub(super) fn open(
         plan: Plan,
         config: &Config,
@@ -93,14 +93,14 @@ impl JournaledCeremony {
         Ok(outputs)
     }
 
-    /// Remembers a frame and returns whether the journal had it already. The ceremony may answer a repeated frame, but learns
-    /// nothing from it. Share keys are the exception: equal ones count each.
+    /// Records a frame's digest, and returns true if the journal already has the frame. The ceremony may respond to a duplicate, but learns
+    /// nothing from it. `ShareKeys` frames are never duplicates, because the ceremony counts identical ones.
     fn is_repeated(&mut self, entry: &JournalEntry) -> bool {
         let JournalEntry::Frame(frame) = entry else { return false };
         frame.channel != Channel::ShareKeys && !self.known.insert(digest(frame))
     }
 
-    /// Counts the bytes of a frame. Returns the peer if it exceeds its quota.
+    /// Adds a frame's size to its sender's total. Returns the sender if it has exceeded its quota.
     fn count(&mut self, entry: &JournalEntry) -> Option<PeerIndex> {
         let JournalEntry::Frame(frame) = entry else { return None };
         let received = self.received.entry(frame.from).or_default();
@@ -117,7 +117,7 @@ impl JournaledCeremony {
         self.ceremony.lock().cloned()
     }
 
-    /// Whether this operator leaves the cluster: it helps to make the new shares and gets none.
+    /// Returns true if this operator is leaving the cluster, so it helps to create the new shares but receives none.
     pub(super) fn is_leaving(&self) -> bool {
         self.ceremony.is_leaving()
     }
@@ -127,7 +127,7 @@ impl JournaledCeremony {
         self.ceremony.shares_for_lock(lock)
     }
 
-    /// The shares that [`Output::Store`] is about.
+    /// Returns the new key shares to write in response to [`Output::Store`].
     pub(super) fn new_shares(&self) -> NodeShares {
         self.ceremony.new_shares()
     }
@@ -137,7 +137,7 @@ impl JournaledCeremony {
         self.ceremony.last_old_epoch()
     }
 
-    /// Whether this node has signed the lock, so that another operator may have keys.
+    /// Returns true if this node has signed the lock, in which case another operator may already have keys.
     pub(super) fn has_signed(&self) -> bool {
         self.ceremony.has_signed()
     }
@@ -148,7 +148,7 @@ impl JournaledCeremony {
         !self.has_signed() || self.ceremony.waiting().stage == Stage::Leaving
     }
 
-    /// Whether the node has only waited so far: it has sent no message of the ceremony, and has got none.
+    /// Returns true if the node has only been waiting, and has neither sent nor received any ceremony message.
     pub(super) fn is_blank(&self) -> bool {
         self.ceremony.waiting().stage == Stage::Gathering && self.received.is_empty()
     }

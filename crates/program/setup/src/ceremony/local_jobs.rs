@@ -1,4 +1,4 @@
-//! What a ceremony asks of this machine: to store its result, and to control the slashing ledger. Each job is a task.
+//! Runs a ceremony's local I/O: storing its result, and sending commands to the slashing ledger. Each job is a separate task.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use super::journaled::JournaledCeremony;
 use super::{Options, SPARE_EPOCHS};
 use crate::Error;
 
-/// What a ceremony has made.
+/// The cluster lock and key shares that a ceremony produced.
 struct NewKeys {
     lock: Lock,
     shares: NodeShares,
@@ -32,9 +32,9 @@ pub(super) struct LocalJobs {
     options: Options,
     host: Host,
     fees: Arc<FeeHandover>,
-    /// Whether a handover is promised only [`SPARE_EPOCHS`] ahead.
+    /// If true, the ledger only promises a handover whose last epoch is more than [`SPARE_EPOCHS`] away.
     needs_notice: bool,
-    /// The result of a job is an entry for the ceremony, if it needs one.
+    /// The running jobs. A job may return an entry to feed back into the ceremony.
     running: JoinSet<Result<Option<JournalEntry>, Error>>,
     /// Resolves when the last command to the ledger is done. Commands run in order, so that a promise is not withdrawn before it
     /// is made.
@@ -58,7 +58,7 @@ impl LocalJobs {
         }
     }
 
-    /// Starts the job that an output asks for. Outputs for the network are ignored.
+    /// Starts the job that `output` requests. Ignores outputs that are meant for the network.
     pub(super) fn start(&mut self, output: &Output, ceremony: &JournaledCeremony) {
         match output {
             Output::Store(made) => {
@@ -155,8 +155,8 @@ fn require_ledger(ledger: Option<LedgerControl>) -> Result<LedgerControl, Error>
     ledger.ok_or_else(|| Error::Ceremony { why: why.to_owned() })
 }
 
-/// Makes sure that the old shares stop before new ones are stored. Their ledger promised it, but that may be days ago, and the
-/// operator may have withdrawn the promise since.
+/// Ensures that the old shares will expire before new ones are stored. Their ledger already promised this, but that may have been days ago,
+/// and the operator may since have withdrawn the promise.
 async fn require_promise(options: &Options, last_old_epoch: Option<Epoch>) -> Result<(), Error> {
     let (Some(ledger), Some(last)) = (&options.ledger, last_old_epoch) else { return Ok(()) };
     ledger.promise_handover(last).await?.map_err(|signed| Error::Ceremony {
@@ -239,8 +239,7 @@ fn store(
     Ok(directory::write_node_with(output_directory, &files, &more)?)
 }
 
-/// The declared signing history of the validators, with which the node's ledger begins. `None` if it is unknown: the operator
-/// has to import it.
+/// Returns the signing history that initializes the node's ledger, or `None` if it is unknown and the operator must import it.
 fn signing_history(options: &Options, made: &NewKeys) -> Option<Interchange> {
     let plan = &options.plan;
     let validators = made.lock.validators.iter().map(|validator| validator.group_key);

@@ -1,4 +1,4 @@
-//! The operators of a ceremony as messages name them.
+//! Builds the operator names that a ceremony shows in progress and error messages.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ impl OperatorNames {
         OperatorNames { host, nicknames: BTreeMap::new() }
     }
 
-    /// Notes the nickname that a peer has told.
+    /// Records the nickname that a peer sent.
     pub(super) fn learn(&mut self, peer: PeerIndex, nickname: String) {
         self.nicknames.insert(peer, nickname);
     }

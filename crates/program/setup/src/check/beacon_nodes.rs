@@ -1,4 +1,4 @@
-//! Asks the beacon nodes, each alone, and then all that answer at the same moment.
+//! Probes each beacon node separately, then queries all responsive ones simultaneously to compare their views of the chain.
 
 use std::time::{Duration, Instant};
 
@@ -17,13 +17,14 @@ use url::Url;
 use super::Config;
 use crate::gloas::test_beacon_node;
 
-/// Requests that are measured.
+/// The number of requests used to measure latency.
 const REQUESTS: u32 = 5;
 
-/// Half of a mainnet slot. The slot length comes from the beacon node, so it needs a limit.
+/// The longest wait before rechecking an optimistic beacon node: half a mainnet slot. The cap is needed because the beacon node itself
+/// reports the slot length.
 const LONGEST_OPTIMISTIC_WAIT: Duration = Duration::from_secs(6);
 
-/// Also returns a client of each beacon node that has told its chain.
+/// Probes all configured beacon nodes. Also returns a client for each one that reported its chain spec.
 pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconNodes, Vec<Client>) {
     let chain = match network.map_or(Ok(None), |network| ChainFile::of(&config.files.data).known(network)) {
         Ok(chain) => chain,
@@ -59,7 +60,8 @@ pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconN
     (probed, clients)
 }
 
-/// A name hides the path, which may be a secret. Only a client of all beacon nodes tells apart those that differ in nothing else.
+/// Gives each endpoint the name that the running node uses for it. Names omit the URL's path, which may be secret, so only a client that
+/// has all endpoints can disambiguate those that differ only in their path.
 fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
     let Ok(client) = Client::new(all, &mut Registry::default()) else { return };
     for (endpoint, name) in endpoints.iter_mut().zip(client.endpoints()) {
@@ -67,7 +69,8 @@ fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
     }
 }
 
-/// If the first beacon node is outdated, the other parties still have to be tested for Gloas.
+/// Returns the first spec with an up-to-date Gloas schedule, or else the first spec. The other components must be tested for Gloas even if
+/// the first beacon node is outdated.
 fn best_spec(endpoints: &[Endpoint]) -> Option<Spec> {
     let specs: Vec<&Spec> =
         endpoints.iter().flat_map(|endpoint| &endpoint.responses).map(|responses| &responses.spec).collect();
@@ -132,7 +135,7 @@ async fn health(client: &Client, spec: &Spec) -> Result<Health, String> {
     })
 }
 
-/// Asks all beacon nodes at the same moment, so that no block arrives between their answers. Each client has one endpoint.
+/// Fetches all beacon nodes' chain views simultaneously, so that no block arrives between their responses. Each client has one endpoint.
 async fn views(clients: &[Client], spec: &Spec) -> ChainViews {
     let slot = spec.slot_at_ns(Clock::new(spec.genesis.genesis_time).now().0);
     let committee =

@@ -1,4 +1,4 @@
-//! Asks the builders that the cluster and this operator name.
+//! Probes the builders in the cluster's builder list and in this operator's configuration.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Asks the system for its clock and its proxy, and tries the disk of the slashing ledger.
+//! Checks the system's clock synchronisation and proxy settings, and tests the disk that holds the slashing ledger.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -9,10 +9,10 @@ use std::time::Instant;
 use diagnosis::probes::machine::{Disk, Machine, Proxy, WriteTimes};
 use store::disk::free_space;
 
-/// Writes that are measured.
+/// The number of writes used to measure disk latency.
 const WRITES: usize = 20;
 
-/// Probes the machine, with the disk of this file.
+/// Probes the machine, including the disk that holds the file `ledger`.
 pub(super) fn probe(ledger: &Path) -> Machine {
     Machine {
         is_clock_synchronised: is_clock_synchronised(),
@@ -21,7 +21,7 @@ pub(super) fn probe(ledger: &Path) -> Machine {
     }
 }
 
-/// Probes the machine, with the disk on which the directories of this file would be made.
+/// Probes the machine, including the disk on which the parent directories of `ledger` would be created.
 pub(super) fn probe_before_joining(ledger: &Path) -> Machine {
     let missing = ledger.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists());
     probe(missing.last().unwrap_or(ledger))

@@ -1,4 +1,4 @@
-//! Tries the node's port, and dials the peers to which a running node is not connected.
+//! Tests the node's P2P port, and dials each peer that the running node is not connected to.
 
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -15,10 +15,10 @@ use tokio::time::timeout;
 
 use super::Config;
 
-/// Longest wait for a peer's port.
+/// The timeout for a TCP connection to a peer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Longest wait for the DNS lookup of a peer. A dead first name server alone costs 5 s.
+/// The timeout for a peer's DNS lookup. An unresponsive first name server alone costs 5 s.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 
 pub(super) fn port(config: &Config, node_runs: bool) -> Port {
@@ -79,7 +79,7 @@ async fn dial(peer: &net::PeerConfig) -> Reach {
     if has_resolved { Reach::Silent(addresses) } else { Reach::Unresolved(addresses) }
 }
 
-/// Host and port of `/ip4/…/tcp/…` or `/dns/…/tcp/…`.
+/// Returns the `host:port` of a multiaddr such as `/ip4/…/tcp/…` or `/dns/…/tcp/…`.
 fn socket(address: &net::Multiaddr) -> Option<String> {
     let text = address.to_string();
     let mut parts = text.split('/').skip(1);

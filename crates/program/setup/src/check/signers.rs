@@ -1,4 +1,4 @@
-//! Decrypts the node's keystores, and asks its remote signers for their keys.
+//! Probes the node's signers by decrypting its keystores and listing the keys of its remote signers.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Looks the validators up on the chain, if the node is stopped or has a doppelganger check ahead.
+//! Looks up the validators on chain, if the node is stopped or has a doppelganger check pending.
 
 use beacon::api::Validator;
 use beacon::client::Client;
@@ -11,7 +11,8 @@ use store::{DataDirectory, ledger_setup, names};
 
 use super::Config;
 
-/// Each client has one beacon node. `has_responded` says whether the node answers at its monitoring address.
+/// Probes the validators' status and the beacon nodes' liveness API. Each client has one beacon node. `has_responded` is true if the node
+/// responded at its monitoring address.
 pub(super) async fn probe(
     config: &Config,
     lock: &Lock,
@@ -48,14 +49,15 @@ pub(super) async fn probe(
     probed
 }
 
-/// Commands can create the slashing ledger before the first start, but only a node writes these files. A node that holds the ledger is
-/// running, with another monitoring address or in another container.
+/// Returns true if a node has run in this directory and is not running now. It looks for files that only a node writes, because commands
+/// can create the ledger before the first start. If the ledger is in use, the node is running with another monitoring address or in another
+/// container.
 fn has_stopped(data: &DataDirectory) -> bool {
     let has_run = [names::PEER_WATERMARKS, names::EARNINGS].iter().any(|name| data.path(name).exists());
     has_run && !custody::SqliteStore::is_in_use(data.ledger())
 }
 
-/// A beacon node that is syncing may not know the validators yet, so an empty list sends the query to the next one.
+/// Fetches the lock's validators from the first beacon node that knows any of them. A syncing beacon node may not know them yet.
 async fn look_up(lock: &Lock, clients: &[Client]) -> Vec<Validator> {
     let keys: Vec<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
     for client in clients {

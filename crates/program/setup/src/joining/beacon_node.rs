@@ -1,4 +1,4 @@
-//! What the operator's beacon nodes know before there is a cluster: their chain, and this machine's public address.
+//! Queries the operator's beacon nodes before a cluster exists, to learn their chain and this machine's public IP address.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -16,27 +16,27 @@ use url::Url;
 use crate::Error;
 use staking::chain_view::Endpoints;
 
-/// Longest wait for an answer. The set-up begins without one too.
+/// The timeout for a beacon node request. Setup proceeds even without a response.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest answer.
+/// Maximum size of a beacon node's identity response.
 const MAX_BYTES: usize = 64 << 10;
 
-/// What the beacon nodes report. Each part may be missing.
+/// What the operator's beacon nodes reported before cluster setup. Any part may be missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconNodes {
-    /// Each one that has answered, with the genesis fork version of its chain.
+    /// The name and genesis fork version of each beacon node that responded.
     chains: Vec<(String, Version)>,
-    /// What the operator has to mend before the node can do duties.
+    /// Problems that the operator must fix before the node can perform duties.
     pub warnings: Vec<String>,
-    /// The public address that the first one's own peers see.
+    /// The public IP address at which the first beacon node's peers see it.
     pub public_ip: Option<Ipv4Addr>,
 }
 
 impl BeaconNodes {
-    /// Asks all of them, as the running node would.
+    /// Queries all beacon nodes, as the running node would.
     ///
     /// # Errors
-    /// An address or a header cannot be used.
+    /// An address or a header is invalid.
     pub async fn query(endpoints: &Endpoints) -> Result<BeaconNodes, Error> {
         let client = |url: &Url| {
             let headers = endpoints.headers.clone();
@@ -69,7 +69,7 @@ impl BeaconNodes {
         Ok(reported)
     }
 
-    /// Why keys for this chain would be of no use with these beacon nodes, if one of them is on another.
+    /// Returns an error message if any beacon node is on a different chain than `network`, which would make the new keys useless with it.
     pub fn objection(&self, network: &Network) -> Option<String> {
         let (name, other) =
             self.chains.iter().find(|(_, version)| *version != network.genesis_fork_version)?;
@@ -83,8 +83,8 @@ impl BeaconNodes {
     }
 }
 
-/// The public address at which the beacon node's own peers see it. It is asked for without the headers: a beacon node that needs them
-/// is seldom on this machine.
+/// Returns the public IP address at which the beacon node's peers see it. The request omits the configured headers, because a beacon node
+/// that needs them is rarely on this machine.
 pub async fn public_ip(beacon_node: Option<&Url>) -> Option<Ipv4Addr> {
     // The beacon node may run outside this machine's VPN, and then knows the very address that the VPN hides.
     if net::is_tunnelled() {

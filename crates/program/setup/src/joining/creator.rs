@@ -1,4 +1,4 @@
-//! The first operator's node: it invites the others, and sends each of them the terms and the nodes.
+//! The creator's side of cluster setup. It invites the other operators, and sends each the cluster parameters and the node list.
 
 mod gathering;
 
@@ -20,7 +20,7 @@ use super::message::Member;
 use super::{AgreedDefinition, ClusterParams, Connection, Invitation, failed, listed, peer_addresses, saved};
 use crate::Error;
 
-/// The first operator's part, with all that it has promised.
+/// The setup state of the operator who creates a cluster. Everything that it has committed to is saved on disk.
 pub struct Creator {
     path: PathBuf,
     key: NodeKey,
@@ -33,18 +33,18 @@ struct Saved {
     params: ClusterParams,
     /// How long an invitation is valid, in seconds.
     valid_for: u32,
-    /// The others, from position 1 on.
+    /// The invitees, starting at operator index 1.
     #[serde(rename = "others")]
     invitees: Vec<InvitedOperator>,
-    /// This node as all others know it. It is there as soon as all have joined.
+    /// This node as the other operators know it. Set once all have joined.
     me: Option<Member>,
-    /// Whether this operator has confirmed.
+    /// Whether this operator has confirmed the cluster definition.
     is_accepted: bool,
-    /// Whether all others have too, so that the key ceremony can begin.
+    /// Whether all invitees have also confirmed the definition, so that the key ceremony can start.
     is_agreed: bool,
-    /// Why the set-up has ended.
+    /// The reason why setup was aborted, if it was.
     stopped: Option<String>,
-    /// The positions of the operators that know of that.
+    /// The indices of the operators who know that setup was aborted.
     #[serde(default)]
     informed: BTreeSet<u8>,
 }
@@ -52,7 +52,7 @@ struct Saved {
 /// An invited operator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct InvitedOperator {
-    /// The secret of its invitation, in hex.
+    /// The invitation's secret, in hex.
     secret: String,
     expires: u32,
     /// The node that has joined with the invitation.
@@ -60,20 +60,20 @@ struct InvitedOperator {
 }
 
 impl Creator {
-    /// Goes on with what is in the directory, if there is anything.
+    /// Loads the creator's saved state from `directory`. Returns `None` if there is none.
     ///
     /// # Errors
-    /// Its files cannot be read.
+    /// The saved files cannot be read.
     pub fn load(directory: &Path) -> Result<Option<Creator>, Error> {
         let path = directory.join(names::FIRST_OPERATOR);
         let Some(saved) = saved::load(&path)? else { return Ok(None) };
         Ok(Some(Creator { path, key: saved::node_key(directory)?, saved }))
     }
 
-    /// Begins with these terms.
+    /// Starts setting up a cluster with these parameters, and saves the state in `directory`.
     ///
     /// # Errors
-    /// No cluster can be made with them, or the directory cannot be written.
+    /// The parameters are invalid, or the directory cannot be written.
     pub fn create(directory: &Path, params: ClusterParams, valid_for: Duration) -> Result<Creator, Error> {
         params.check().map_err(failed)?;
         let key = saved::node_key(directory)?;
@@ -94,12 +94,12 @@ impl Creator {
         Ok(creator)
     }
 
-    /// The terms.
+    /// Returns the proposed cluster parameters.
     pub fn params(&self) -> &ClusterParams {
         &self.saved.params
     }
 
-    /// Whether another operator has joined, and so knows the terms.
+    /// Returns true if another operator has joined, and so knows the cluster parameters.
     pub fn has_members(&self) -> bool {
         self.saved.invitees.iter().any(|invitee| invitee.member.is_some())
     }
@@ -109,10 +109,11 @@ impl Creator {
         &self.key
     }
 
-    /// What all have agreed on. It is there before the others have confirmed, and even if the set-up has ended then.
+    /// Returns the definition to agree on, or `None` until all operators have joined. It is available before the others confirm, and even
+    /// if setup is then aborted.
     ///
     /// # Errors
-    /// The saved records cannot be used.
+    /// The saved records are invalid.
     pub fn agreement(&self, connection: &Connection) -> Result<Option<AgreedDefinition>, Error> {
         let Some((definition, members)) = self.definition()? else { return Ok(None) };
         let invitations = self.saved.invitees.iter().zip(1..).map(|(invitee, operator)| {
@@ -128,18 +129,18 @@ impl Creator {
         }))
     }
 
-    /// Why the set-up has ended for all, if it has.
+    /// Returns the reason why setup was aborted for all operators, if it was.
     pub fn stopped(&self) -> Option<&str> {
         self.saved.stopped.as_deref()
     }
 
-    /// Notes that the set-up has ended during the key ceremony, and returns what to tell this operator.
+    /// Records that setup was aborted during the key ceremony, and returns the error to show to this operator.
     pub fn end(&mut self, why: &str) -> Error {
         self.saved.stopped = Some(why.to_owned());
         self.save().err().unwrap_or_else(|| ended(why, &[]))
     }
 
-    /// Forgets a set-up that has ended. The node's key stays.
+    /// Deletes the saved state of an aborted setup, but keeps the node's key.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -152,7 +153,7 @@ impl Creator {
         (1..=u8::MAX).map(PeerIndex).zip(&self.saved.invitees)
     }
 
-    /// An invited operator, with the nickname that its node has told.
+    /// Returns an invitee's display name, including the nickname that its node sent.
     fn name(&self, operator: PeerIndex) -> OperatorName {
         let member = self.saved.invitees[usize::from(operator.0) - 1].member.as_ref();
         OperatorName::at(operator.0).nickname(member.map_or("", |member| &member.nickname))
@@ -162,7 +163,7 @@ impl Creator {
         saved::save(&self.path, &self.saved)
     }
 
-    /// Makes new invitations for places that nobody has taken in time.
+    /// Replaces the invitations that expired unused.
     fn renew_expired(&mut self) -> Result<(), Error> {
         let valid_for = self.saved.valid_for;
         let expired =
@@ -232,7 +233,7 @@ impl Creator {
     }
 }
 
-/// What the first operator reads when the set-up has ended for all.
+/// Builds the error that the creator sees when setup was aborted for all operators.
 fn ended(why: &str, uninformed: &[OperatorName]) -> Error {
     let rest = match uninformed {
         [] => String::new(),

@@ -1,4 +1,4 @@
-//! An invitation: a line of text with which one operator joins.
+//! Encodes and parses invitations. An invitation is a line of text that lets one operator join a cluster.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,64 +14,65 @@ use sha2::{Digest, Sha256};
 use store::clock::unix_now;
 use zeroize::Zeroizing;
 
-/// How an invitation begins. The digit is the version of its format.
+/// The prefix of every invitation. The digit is the format version.
 const PREFIX: &str = "PHALANX1";
 
-/// Longest text in which an invitation is looked for. One with two addresses has about 200 characters.
+/// Maximum length of a text that is searched for an invitation. An invitation with two addresses has about 200 characters.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
-/// The bytes before the addresses: key, position, expiry, secret and the hash of the terms.
+/// The size of the fields before the addresses: key, operator index, expiry, secret and parameter hash.
 const FIXED_BYTES: usize = 33 + 1 + 4 + 16 + 32;
 
-/// So many letters after the prefix are the same in all invitations of one node, and so many tell them apart.
+/// All invitations from one node share this many characters after the prefix. The first `DISTINCT_LETTERS` characters distinguish them.
 const COMMON_LETTERS: usize = 52;
 const DISTINCT_LETTERS: usize = 56;
 
-/// Addresses and relays in an invitation, at most.
+/// Maximum number of addresses, and of relays, in an invitation.
 const MAX_PLACES: usize = 8;
 
-/// The position in an invitation to a running cluster. No invitation to a new one has it, so earlier releases refuse it.
+/// The operator index that marks an invitation to a running cluster. Invitations to a new cluster never use it, so earlier releases reject
+/// it.
 pub(super) const OF_RUNNING_CLUSTER: PeerIndex = PeerIndex(0);
 
-/// The number that an invitation's secret consists of.
+/// The random secret in an invitation.
 pub(super) type Secret = [u8; 16];
 
-/// An invitation. It is as secret as a password until its operator has joined.
+/// An invitation for one operator to join a cluster. It is as secret as a password until that operator has joined.
 ///
-/// It binds the terms by their hash, and the first operator's node by its key. In an invitation to a running cluster these are the
-/// cluster lock and the inviting node.
+/// It commits to the cluster parameters by their hash, and to the creator's node by its key. An invitation to a running cluster commits to
+/// the cluster lock and the inviting node instead.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Invitation {
-    /// The key of the first operator's node.
+    /// The public key of the creator's node.
     pub creator: NodePublicKey,
-    /// The position of the invited operator.
+    /// The invitee's operator index.
     pub operator: PeerIndex,
-    /// When it expires, in Unix seconds.
+    /// When the invitation expires, in Unix seconds.
     pub expires: u32,
-    /// The hash of the terms.
+    /// The hash of the cluster parameters.
     pub params_hash: Root,
-    /// Where the first operator's node is: `host:port`, or a multiaddr.
+    /// The addresses of the creator's node. Each is `host:port` or a multiaddr.
     pub addresses: Vec<String>,
-    /// Relays through which it can be reached.
+    /// Relays through which the creator's node can be reached.
     pub relays: Vec<RelaySource>,
     pub(super) secret: Secret,
 }
 
-/// Why a text is no invitation.
+/// Why a text could not be parsed as an invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
 pub enum InvitationError {
-    /// Nothing in it begins as one does.
+    /// The text does not contain the invitation prefix.
     Prefix,
     /// The text ends before the invitation does.
     Incomplete,
-    /// The checksum is wrong. Text after a cut invitation has that effect too.
+    /// The checksum is wrong. This also happens if a truncated invitation is followed by other text.
     Checksum,
-    /// The text has more than one.
+    /// The text contains more than one invitation.
     Several,
     /// The text is longer than [`MAX_MESSAGE_BYTES`].
     TooLong,
-    /// It has another structure.
+    /// The checksum is correct, but this release cannot decode the contents.
     Structure,
 }
 
@@ -102,13 +103,13 @@ impl Explain for InvitationError {
 }
 
 impl Invitation {
-    /// How every invitation begins.
+    /// The prefix of every invitation.
     pub const PREFIX: &str = PREFIX;
 
-    /// Finds the invitation in a file or in other input, whichever system has saved it.
+    /// Finds the invitation in the contents of a file or other input, regardless of which system's text encoding it has.
     ///
     /// # Errors
-    /// As [`FromStr`].
+    /// The same as [`FromStr`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Invitation, InvitationError> {
         if bytes.len() > MAX_MESSAGE_BYTES {
             return Err(InvitationError::TooLong);
@@ -117,7 +118,8 @@ impl Invitation {
         Invitation::find(&cluster::text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes)))
     }
 
-    /// Looks at the letters and digits alone: the length and the checksum show where an invitation ends, and that it is whole.
+    /// Searches `text` for an invitation, considering only letters and digits. The encoded length and the checksum show where the
+    /// invitation ends, and that it is complete.
     fn find(text: &str) -> Result<Invitation, InvitationError> {
         // A chat or a mail program may put a name or a time before each line.
         let line_ends = text.split(['\n', '\r']).filter_map(|line| line.split_whitespace().next_back());
@@ -143,7 +145,7 @@ impl Invitation {
         Ok(found.clone())
     }
 
-    /// The invitation whose letters after the prefix begin this text.
+    /// Parses the invitation at the start of `text`, whose prefix has already been stripped.
     fn at_start_of(text: &str) -> Result<Invitation, InvitationError> {
         let letters = base32(text);
         // Only whole groups of eight letters can be decoded before the length is known.
@@ -168,12 +170,12 @@ impl Invitation {
         key(&self.creator, self.operator, &self.secret)
     }
 
-    /// Whether it invites a newcomer to a cluster that runs already.
+    /// Returns true if this is an invitation to join an already running cluster.
     pub fn is_to_running_cluster(&self) -> bool {
         self.operator == OF_RUNNING_CLUSTER
     }
 
-    /// How long it is still valid by this machine's clock.
+    /// Returns how long the invitation remains valid by this machine's clock, or `None` if it has expired.
     pub fn valid_for(&self) -> Option<Duration> {
         let left = u64::from(self.expires).checked_sub(unix_now())?;
         Some(Duration::from_secs(left)).filter(|left| !left.is_zero())
@@ -218,7 +220,7 @@ impl Invitation {
     }
 }
 
-/// The key of an invitation.
+/// Derives an invitation's connection key from its secret.
 pub(super) fn key(creator: &NodePublicKey, operator: PeerIndex, secret: &Secret) -> NodeKey {
     let hash = Sha256::new().chain_update(b"phalanx invitation").chain_update(creator.to_bytes());
     let hash =
@@ -226,7 +228,7 @@ pub(super) fn key(creator: &NodePublicKey, operator: PeerIndex, secret: &Secret)
     NodeKey::from_bytes(&hash).expect("one hash in 2^128 is no key")
 }
 
-/// The relay as an operator writes it.
+/// Formats a relay as an operator would type it. Returns `None` for a URL with credentials.
 fn relay_text(relay: &RelaySource) -> Option<String> {
     match relay {
         RelaySource::Address(address) => Some(address.to_string()),
@@ -238,19 +240,19 @@ fn relay_text(relay: &RelaySource) -> Option<String> {
     }
 }
 
-/// The ASCII letters and digits, in capitals.
+/// Keeps only the ASCII letters and digits, converted to upper case.
 fn letters(text: impl Iterator<Item = char>) -> Zeroizing<String> {
     Zeroizing::new(
         text.filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_uppercase()).collect(),
     )
 }
 
-/// The beginning of these letters and digits that is base 32.
+/// Returns the longest prefix of `letters` that is in the base32 alphabet.
 fn base32(letters: &str) -> &str {
     letters.split(['0', '1', '8', '9']).next().unwrap_or_default()
 }
 
-/// The length of the invitation with which these bytes begin, with its checksum.
+/// Returns the length of the invitation at the start of `bytes`, including its checksum.
 fn encoded_length(bytes: &[u8]) -> Result<usize, InvitationError> {
     let number = |at: usize| bytes.get(at).map(|byte| usize::from(*byte)).ok_or(InvitationError::Incomplete);
     let list_end = |at: usize| match number(at)? {
@@ -285,7 +287,7 @@ fn places(rest: &mut &[u8]) -> Option<Vec<String>> {
     (0..count).map(place).collect()
 }
 
-/// The line. All its characters are letters and digits in capitals, for which a QR code needs the least space.
+/// Formats the invitation as one line of upper-case letters and digits, which is the most compact form for a QR code.
 impl fmt::Display for Invitation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{PREFIX}{}", BASE32_NOPAD.encode(&self.encode()))
@@ -301,8 +303,8 @@ impl fmt::Debug for Invitation {
 impl FromStr for Invitation {
     type Err = InvitationError;
 
-    /// Finds the one invitation in a text as it arrives: with a label or a greeting, in a chat's marks, quoted, wrapped, with
-    /// invisible characters, or in small letters.
+    /// Finds the single invitation in a pasted text. Tolerates labels, greetings, chat markup, quoting, line wrapping, invisible characters
+    /// and lower case.
     fn from_str(text: &str) -> Result<Invitation, InvitationError> {
         Invitation::from_bytes(text.as_bytes())
     }

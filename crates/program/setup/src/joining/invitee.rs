@@ -1,4 +1,4 @@
-//! The node of an invited operator: it asks the first operator's node until all have joined.
+//! The invitee's side of cluster setup. It polls the creator's node until all operators have joined.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,19 +24,19 @@ use super::{
 use crate::Error;
 use crate::ceremony::TIMEOUT;
 
-/// The first operator's node.
+/// The peer index of the creator's node.
 const CREATOR: PeerIndex = PeerIndex(0);
 
-/// The pause between two requests.
+/// The interval between requests to the creator's node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long the first operator's node may be silent before that is shown to the operator.
+/// How long the creator's node may be unresponsive before the operator is warned.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// How much longer than the first operator's node this one waits, in seconds. The last operator may join at the last moment.
+/// How many seconds this node waits beyond the creator's deadline, because the last operator may join at the last moment.
 const GRACE: u64 = 5;
 
-/// An invited operator's part, with all that it has promised.
+/// The setup state of an operator who was invited to a new cluster. Everything that it has committed to is saved on disk.
 pub struct Invitee {
     path: PathBuf,
     key: NodeKey,
@@ -47,14 +47,14 @@ pub struct Invitee {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Saved {
     invitation: String,
-    /// The terms, once this node has taken its place.
+    /// The cluster parameters, once this node has joined.
     #[serde(rename = "terms")]
     params: Option<ClusterParams>,
     /// All nodes, when all have joined.
     members: Option<Vec<Member>>,
     /// Whether this operator has confirmed. From then on its node no longer uses the invitation.
     is_accepted: bool,
-    /// A refusal of which the first operator's node does not know yet.
+    /// A rejection that has not been delivered to the creator's node yet.
     #[serde(default)]
     #[serde(rename = "refusal")]
     rejection: Option<Rejection>,
@@ -72,19 +72,19 @@ impl Saved {
     }
 }
 
-/// Why this node ends the set-up for all.
+/// The reason why this node aborts setup for all operators.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Rejection {
     why: String,
-    /// Whether the first operator's node has contradicted the invitation, or itself. Otherwise this operator has said no.
+    /// True if the creator's node contradicted the invitation or itself. False if this operator declined.
     differs: bool,
 }
 
 impl Invitee {
-    /// Goes on with what is in the directory, if there is anything.
+    /// Loads the invitee's saved state from `directory`. Returns `None` if there is none.
     ///
     /// # Errors
-    /// Its files cannot be read.
+    /// The saved files cannot be read.
     pub fn load(directory: &Path) -> Result<Option<Invitee>, Error> {
         let path = directory.join(names::INVITED_OPERATOR);
         let Some(saved) = saved::load::<Saved>(&path)? else { return Ok(None) };
@@ -93,7 +93,7 @@ impl Invitee {
         Ok(Some(Invitee { path, key: saved::node_key(directory)?, invitation, saved }))
     }
 
-    /// Begins with an invitation.
+    /// Creates the state for joining with this invitation, and saves it in `directory`.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -105,11 +105,11 @@ impl Invitee {
         Ok(invitee)
     }
 
-    /// Goes on with another invitation. One that only names other addresses of the first node keeps what was agreed.
+    /// Switches to another invitation. The saved progress is kept if the new invitation differs only in the creator's addresses.
     ///
     /// # Errors
-    /// This operator has confirmed another place in the same cluster, or a ceremony has left a journal, which may hold keys. Or the
-    /// directory cannot be written.
+    /// Fails if this operator has confirmed the same cluster with a different invitation, if a ceremony has left a journal, which may hold
+    /// keys, or if the directory cannot be written.
     pub fn replace_invitation(&mut self, invitation: Invitation) -> Result<(), Error> {
         let identity = |invitation: &Invitation| (invitation.key().public_key(), invitation.params_hash);
         if identity(&invitation) != identity(&self.invitation) {
@@ -147,17 +147,17 @@ impl Invitee {
         &self.key
     }
 
-    /// Whether this operator has confirmed.
+    /// Returns true if this operator has confirmed the cluster definition.
     pub fn has_confirmed(&self) -> bool {
         self.saved.is_accepted
     }
 
-    /// Whether others count on this node: it has taken its place, and has not refused.
+    /// Returns true if the others are relying on this node, because it has joined and has not declined.
     pub fn is_member(&self) -> bool {
         self.saved.params.is_some() && self.saved.rejection.is_none()
     }
 
-    /// Forgets the invitation. The node's key stays.
+    /// Deletes the saved invitation and progress, but keeps the node's key.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -165,7 +165,7 @@ impl Invitee {
         saved::remove(&self.path)
     }
 
-    /// Forgets a set-up that has ended, and returns what to tell this operator.
+    /// Deletes the saved state of an aborted setup, and returns the error to show to this operator.
     pub fn end(&self, why: &str) -> Error {
         let ended = || {
             failed(format!(
@@ -175,11 +175,11 @@ impl Invitee {
         self.forget().err().unwrap_or_else(ended)
     }
 
-    /// Joins, and returns when this operator has confirmed what all agree on. The key ceremony waits for the others.
+    /// Joins the cluster, and returns once this operator has confirmed the definition. The key ceremony then waits for the others.
     ///
     /// # Errors
-    /// The invitation is not accepted, the set-up has ended for all operators, others did not do their part in time, this node was
-    /// stopped, or it cannot listen or write.
+    /// Fails if the invitation is rejected, if setup was aborted, if it timed out waiting for others, if this node was stopped, or if it
+    /// cannot listen or write.
     pub async fn agree(
         &mut self,
         connection: &Connection,
@@ -219,7 +219,7 @@ impl Invitee {
         self.agreement(connection)
     }
 
-    /// What this operator is asked to confirm.
+    /// Returns the definition that this operator is prompted to confirm.
     ///
     /// # Errors
     /// Not all operators have joined.
@@ -278,33 +278,33 @@ impl Invitee {
     }
 }
 
-/// An invited operator's state until that operator has confirmed.
+/// An invitee's in-memory state while it polls the creator, until its operator confirms.
 struct Joining<'a> {
     invitee: &'a mut Invitee,
     /// This node with its current addresses.
     me: Member,
     host: &'a Host,
-    /// This operator's decision.
+    /// Receives this operator's decision while the confirmation prompt is open.
     deciding: Option<oneshot::Receiver<bool>>,
-    /// Whether the terms are known to suit this machine. Before that the node takes no place.
+    /// Whether the cluster parameters were checked and suit this machine. The node does not join before that.
     has_seen_params: bool,
     /// When this node stops waiting, in Unix seconds.
     until: u64,
     has_shown_until: bool,
     /// The operators that were last shown as missing.
     missing: Option<Vec<OperatorName>>,
-    /// When the first operator's node last answered.
+    /// When the creator's node last responded.
     last_response: Instant,
     has_response: bool,
-    /// The message about that node's silence that was last shown.
+    /// The last warning that was shown about the creator's node not responding.
     shown: Option<String>,
 }
 
-/// Why a node does not go on to the key ceremony.
+/// Why an invitee does not proceed to the key ceremony.
 enum End {
-    /// Its operator does not accept. That ends the set-up for all.
+    /// This operator declined the definition, which aborts setup for everyone.
     Declined,
-    /// The first operator's node contradicts the invitation, or itself. That ends the set-up for all too.
+    /// The creator's node contradicted the invitation or itself, which aborts setup for everyone.
     Differs(String),
     /// The failure concerns only this node, or the others know of it already.
     Failed(Error),
@@ -408,7 +408,7 @@ impl Joining<'_> {
         Request { member, knows_params, declines: false, differs: false }
     }
 
-    /// Repeats a request until the first operator's node has answered it.
+    /// Retries a request until the creator's node responds.
     async fn deliver(&self, request: Request) {
         let request = request.to_bytes();
         while self.host.query(CREATOR, &request).await.is_err() {
@@ -416,12 +416,12 @@ impl Joining<'_> {
         }
     }
 
-    /// Ends with this reason. The next start needs another invitation, or tries this one again.
+    /// Deletes the saved invitation, and returns `why` as an error. The next start needs an invitation again, either this one or a new one.
     fn forget(&self, why: &str) -> Error {
         self.invitee.forget().err().unwrap_or_else(|| failed(why))
     }
 
-    /// Ends a wait that has lasted too long. The node keeps its place.
+    /// Fails if the deadline has passed. A node that has already joined remains a member.
     fn require_time_left(&self) -> Result<(), Error> {
         if unix_now() < self.until + GRACE {
             return Ok(());
@@ -459,7 +459,7 @@ impl Joining<'_> {
         if let Some(why) = response.stopped {
             return Err(self.invitee.end(&cluster::text::shown(&why)).into());
         }
-        // A request without a record is refused, and gets the terms all the same.
+        // A request without a node record is rejected, but the response still contains the parameters.
         if let Some(text) = &response.params
             && !self.has_seen_params
         {
@@ -499,7 +499,7 @@ impl Joining<'_> {
         Ok(())
     }
 
-    /// The terms, if they are those of the invitation.
+    /// Parses the cluster parameters, and checks them against the hash in the invitation.
     fn read_params(&self, text: &str) -> Result<ClusterParams, End> {
         let params = ClusterParams::parse(text).map_err(End::Differs)?;
         if params.hash() != self.invitee.invitation.params_hash || params.text() != text {
@@ -510,7 +510,7 @@ impl Joining<'_> {
         Ok(params)
     }
 
-    /// Asks this operator about the definition with these nodes, once. They may not change afterwards.
+    /// Prompts this operator once to confirm the definition with these nodes. The nodes must not change afterwards.
     fn take_members(&mut self, members: Vec<Member>, operator: &mut dyn Operator) -> Result<(), End> {
         let params = self.invitee.saved.params.as_ref().expect("it has the terms");
         let definition = super::definition(params, &members).map_err(|why| End::Differs(why.to_string()))?;
@@ -538,7 +538,7 @@ impl Joining<'_> {
         Ok(())
     }
 
-    /// Shows the operator why there is no response, if the silence lasts.
+    /// Warns the operator if the creator's node has been unresponsive for a while, and explains the likely cause.
     fn show_silence(&mut self, why: QueryError, operator: &mut dyn Operator) -> Result<(), Error> {
         if self.last_response.elapsed() < SILENCE {
             return Ok(());
@@ -555,7 +555,7 @@ impl Joining<'_> {
                 "the first operator's node ({places}) rejected the invitation. If you have a newer one, pass it as an argument. \
                  Otherwise someone else has used yours: tell the first operator"
             ),
-            // A node that has answered can be reached.
+            // A node that has responded before is known to be reachable.
             _ if self.has_response => format!(
                 "the first operator's node is not responding ({places}). Is it running? Retrying until {}",
                 utc_time(self.until)

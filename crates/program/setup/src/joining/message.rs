@@ -1,30 +1,30 @@
-//! The requests and responses of the nodes while operators join, in JSON.
+//! The JSON requests and responses that invitees and the creator exchange during cluster setup.
 
 use cluster::Enr;
 use net::peers;
 use serde::{Deserialize, Serialize};
 
-/// Addresses of one node, at most, and their longest text.
+/// Maximum number of addresses per node. `MAX_ADDRESS` limits the length of each.
 pub(super) const MAX_ADDRESSES: usize = 8;
 const MAX_ADDRESS: usize = 200;
 
-/// The most characters of a nickname.
+/// Maximum length of a nickname, in characters.
 const MAX_NICKNAME: usize = 32;
 
-/// A node, as it presents itself. With an empty record it takes no place, and only gets the terms.
+/// A node's description of itself. A node that sends an empty record does not join, and only receives the cluster parameters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Member {
-    /// Its record, which its key has signed.
+    /// The node's signed record (ENR).
     pub(super) record: String,
-    /// Where it can be reached: `host:port`, or a multiaddr.
+    /// The node's addresses. Each is `host:port` or a multiaddr.
     pub(super) addresses: Vec<String>,
-    /// What its operator wants to be called.
+    /// The operator's chosen nickname.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) nickname: String,
 }
 
-/// Whether an address that another operator has sent can be dialled, and can stand in a list of a flag or of a
-/// configuration file. A multiaddr may contain any character, such as the comma that ends an item of a list.
+/// Returns true if an address from another operator is dialable, and safe to put in a list in a flag or configuration file. A multiaddr may
+/// contain any character, including the comma that separates list items.
 pub fn is_usable_address(address: &str) -> bool {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || ".-_:/[]%".contains(character);
     address.len() <= MAX_ADDRESS
@@ -33,7 +33,7 @@ pub fn is_usable_address(address: &str) -> bool {
 }
 
 impl Member {
-    /// The record, and only addresses that can be used.
+    /// Parses the node record, drops unusable addresses, and applies the length limits.
     pub(super) fn read(mut self) -> Result<(Member, Enr), String> {
         let record: Enr =
             self.record.parse().map_err(|error| format!("invalid node record (ENR): {error}"))?;
@@ -48,12 +48,12 @@ impl Member {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) member: Member,
-    /// Whether it already has the terms.
+    /// Whether the invitee already has the cluster parameters.
     #[serde(rename = "knows_terms")]
     pub(super) knows_params: bool,
-    /// Whether its operator refuses what all would agree on.
+    /// Whether the invitee declines the proposed cluster definition.
     pub(super) declines: bool,
-    /// Whether it declines because the terms or the nodes are not those that it received before.
+    /// Whether the invitee declines because the parameters or the nodes differ from those that it received earlier.
     #[serde(default)]
     pub(super) differs: bool,
 }
@@ -64,19 +64,19 @@ impl Request {
     }
 }
 
-/// The response of the first operator's node.
+/// The creator's response to an invitee's request.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Response {
-    /// The terms, if the node asked for them.
+    /// The cluster parameters, if the invitee requested them.
     #[serde(rename = "terms")]
     pub(super) params: Option<String>,
     /// The nodes that have joined, by position.
     pub(super) members: Vec<Option<Member>>,
-    /// Why the set-up has ended for all.
+    /// The reason why setup was aborted for all operators, if it was.
     pub(super) stopped: Option<String>,
-    /// Why this node cannot join.
+    /// The reason why the requesting node cannot join, if it was rejected.
     pub(super) refused: Option<String>,
-    /// For how many more seconds the first operator's node waits for the missing operators.
+    /// How many more seconds the creator's node will wait for the missing operators.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) expires_in: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! What the first operator proposes. With the records of all nodes these terms make the definition, which the
+//! The cluster parameters that the creator proposes. Together with all node records they determine the cluster definition, which the
 //! operators compare by its fingerprint.
 
 use cluster::{Definition, DefinitionOptions, Enr, FormatVersion, Network, NodeKey, Options};
@@ -7,39 +7,39 @@ use scrypt::Params;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// What a new cluster shall be. The invitations contain its hash.
+/// The parameters of a new cluster. Each invitation contains their hash.
 ///
-/// An unknown field is refused: it may be a condition that an older release would not honour.
+/// Unknown fields are rejected, because they may be conditions that an older release would not honour.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterParams {
     /// The name of the cluster; may be empty.
     pub name: String,
-    /// Random, so that no two clusters have the same terms.
+    /// A random ID, so that no two clusters have the same parameters.
     pub id: Root,
-    /// When they were made, in Unix seconds.
+    /// When the parameters were created, in Unix seconds.
     pub created: u64,
     /// The chain.
     pub network: ChainParams,
     /// The number of nodes.
     pub nodes: u8,
-    /// How many nodes make a signature.
+    /// The number of nodes needed to produce a signature.
     pub threshold: u8,
     /// The number of validators.
     pub validators: usize,
-    /// The deposits to sign for each, in Gwei; empty: the defaults.
+    /// The deposit amounts to sign for each validator, in Gwei. If empty, the defaults apply.
     pub deposit_amounts: Vec<u64>,
     /// Whether the validators compound their rewards.
     pub compounding: bool,
     /// The gas limit of builder registrations.
     pub gas_limit: u64,
-    /// Who receives the stakes after an exit: one address, or one for each validator.
+    /// The addresses that receive the stake after an exit: one for all validators, or one per validator.
     pub withdrawal_addresses: Vec<Address>,
-    /// Who receives the fees: one address, or one for each validator.
+    /// The addresses that receive the fees: one for all validators, or one per validator.
     pub fee_recipient_addresses: Vec<Address>,
 }
 
-/// A chain, with all that a node has to know of one without a known name.
+/// Describes a chain in enough detail for a node that does not know it by name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainParams {
@@ -63,10 +63,10 @@ impl From<&Network> for ChainParams {
 }
 
 impl ClusterParams {
-    /// Reads the first operator's terms.
+    /// Parses and validates the parameters that the creator sent.
     ///
     /// # Errors
-    /// They are not as this release writes them, or no cluster can be made with them.
+    /// The text is not in this release's format, or the parameters do not describe a valid cluster.
     pub fn parse(text: &str) -> Result<ClusterParams, String> {
         let params: ClusterParams = serde_json::from_str(text).map_err(|error| {
             format!("this release cannot read the cluster configuration ({error}): all operators must run the same Phalanx release")
@@ -75,10 +75,10 @@ impl ClusterParams {
         Ok(params)
     }
 
-    /// Checks that a cluster can be made with them.
+    /// Checks that these parameters describe a valid cluster.
     ///
     /// # Errors
-    /// Why not.
+    /// Returns the reason if they do not.
     pub fn check(&self) -> Result<(), String> {
         // Any records do for this.
         let key = |number: u8| NodeKey::from_bytes(&[number; 32]).expect("a small number is a key");
@@ -97,7 +97,7 @@ impl ClusterParams {
         pairs.take(entries).map(entry).collect()
     }
 
-    /// As text, from which the hash is made.
+    /// Returns the parameters as JSON, which is the input to their hash.
     pub fn text(&self) -> String {
         serde_json::to_string(self).expect("they are representable in JSON")
     }
@@ -107,10 +107,10 @@ impl ClusterParams {
         Root(Sha256::new().chain_update(b"phalanx terms\n").chain_update(self.text()).finalize().into())
     }
 
-    /// The chain.
+    /// Returns the cluster's network.
     ///
     /// # Errors
-    /// The terms give the name or the fork version of a known chain to another one, or nodes cannot run on it.
+    /// The parameters use a known chain's name or fork version for a different chain, or the chain is not supported.
     pub fn network(&self) -> Result<Network, String> {
         let params = &self.network;
         let network = Network {
@@ -133,10 +133,10 @@ impl ClusterParams {
         }
     }
 
-    /// The definition with these node records. It follows from the terms, so nobody has to send it.
+    /// Builds the cluster definition with these node records. Every node derives it from the parameters, so it is never sent.
     ///
     /// # Errors
-    /// Why these nodes cannot form this cluster.
+    /// Returns the reason if these nodes cannot form this cluster.
     pub(super) fn definition(&self, enrs: &[Enr]) -> Result<Definition, String> {
         let options = Options {
             name: self.name.clone(),
@@ -171,18 +171,18 @@ impl ClusterParams {
     }
 }
 
-/// Groups of digits, and bytes of the key from which each is made.
+/// The number of five-digit groups in a fingerprint. Each is derived from `BYTES` bytes of scrypt output.
 const GROUPS: usize = 5;
 const BYTES: usize = 8;
 const GROUP: u64 = 100_000;
 
-/// Memory and time of one computation: 128 MiB, and a third of a second.
+/// The scrypt cost parameter. One fingerprint takes 128 MiB and a third of a second.
 const LOG_N: u8 = 17;
 
-/// Twenty-five digits that stand for a definition: 83 bits.
+/// Returns the verification code for a definition: 25 digits, or 83 bits.
 ///
-/// Whoever wants two definitions with the same number, to show each to another operator, has to compute 2⁴¹ of them on
-/// average. Therefore one takes a third of a second and 128 MiB.
+/// An attacker who wants to show operators two different definitions with the same code must compute 2⁴¹ codes on average. Each computation
+/// therefore takes a third of a second and 128 MiB.
 pub fn fingerprint(definition_hash: &Root) -> String {
     let params = Params::new(LOG_N, 8, 1).expect("scrypt takes these parameters");
     let mut key = [0; GROUPS * BYTES];

@@ -1,4 +1,4 @@
-//! The addresses under which others may reach this node.
+//! Determines the addresses that this node announces to other operators, and gives advice if they may be unreachable.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV4};
 
@@ -8,11 +8,11 @@ use net::{Mapping, is_known_elsewhere, is_public_ip};
 use super::Connection;
 use super::message::Member;
 
-/// The most addresses that a node announces, and the most of IPv6 among them. Each makes an invitation longer.
+/// Maximum number of addresses that a node announces, because each makes an invitation longer. `MAX_IPV6` limits the IPv6 ones.
 const MAX_ADDRESSES: usize = 6;
 const MAX_IPV6: usize = 2;
 
-/// This node, as it presents itself to the others.
+/// Builds this node's description for the other operators: its record, addresses and nickname.
 pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
     let addresses = addresses(connection, &interfaces());
     let (ip, port) =
@@ -20,13 +20,13 @@ pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
     Member { record: Enr::new(key, ip, port).to_string(), addresses, nickname: connection.nickname.clone() }
 }
 
-/// The address in the node's record. That is signed for good, so a local address must not stand in for a host name.
+/// Picks the address for the node's record. The record is permanent once signed, so a local address must not stand in for a host name.
 fn lasting_address(connection: &Connection, addresses: &[String]) -> Option<SocketAddrV4> {
     let candidates = if connection.external.is_empty() { addresses } else { &connection.external };
     candidates.iter().find_map(|address| address.parse().ok())
 }
 
-/// What an operator reads before its node hands out its addresses. `None` if no other machine can use them.
+/// Returns the notice that the operator sees before the node shares its addresses, or `None` if no other machine can use them.
 pub fn publication(connection: &Connection) -> Option<String> {
     publication_of(connection, &addresses(connection, &interfaces()))
 }
@@ -48,7 +48,8 @@ fn publication_of(connection: &Connection, addresses: &[String]) -> Option<Strin
     Some(text)
 }
 
-/// What the first operator has to know if the invitations may lead nowhere. Nothing on this machine shows whether a port is forwarded.
+/// Returns advice for the creator if the addresses in the invitations may be unreachable. This machine cannot detect whether a port is
+/// forwarded.
 pub(super) fn advice(connection: &Connection) -> Option<String> {
     advice_with(connection, &interfaces())
 }
@@ -93,7 +94,7 @@ fn advice_with(connection: &Connection, interfaces: &[IpAddr]) -> Option<String>
     ))
 }
 
-/// The advice for a router whose outer side is not the internet. `symptom` says how the router shows that.
+/// Returns the advice for a router that is itself behind a NAT. `symptom` describes how the router revealed that.
 fn behind_provider(symptom: &str, port: u16) -> String {
     format!(
         "Your router {symptom}, so you are behind your ISP's NAT (CGNAT) or a second router. Port forwarding does not work behind \
@@ -103,7 +104,7 @@ fn behind_provider(symptom: &str, port: u16) -> String {
     )
 }
 
-/// Whether the node knows already that no operator elsewhere reaches it over IPv4.
+/// Returns true if the node already knows that remote operators cannot reach it over IPv4.
 pub(super) fn is_surely_unreachable(connection: &Connection) -> bool {
     let is_translated = matches!(connection.mapping, Mapping::Translated(_) | Mapping::NoAddress);
     lacks_public_address(connection) || (is_translated && connection.external.is_empty())
@@ -117,7 +118,7 @@ fn mapped(connection: &Connection) -> Option<SocketAddr> {
     if let Mapping::Open { ip, tcp, .. } = connection.mapping { Some((ip, tcp).into()) } else { None }
 }
 
-/// The remedies when the first operator's node cannot be reached. `forward` is the first of them, in the words for the reader.
+/// Lists the possible fixes when the creator's node is unreachable. `forward` is the first one, port forwarding, worded for the reader.
 pub(super) fn ways_out(forward: &str) -> String {
     format!(
         "{forward}, let an operator with an open port create the cluster, or create it with a P2P relay in --p2p-relays"
@@ -137,7 +138,7 @@ fn interfaces() -> Vec<IpAddr> {
     all
 }
 
-/// The temporary and the deprecated addresses in Linux's table of IPv6 addresses. They are gone within days.
+/// Returns the temporary and deprecated addresses in Linux's IPv6 address table. Such addresses disappear within days.
 fn passing_addresses(table: &str) -> Vec<IpAddr> {
     const TEMPORARY_OR_DEPRECATED: u32 = 0x01 | 0x20;
     let passing = |line: &str| {
@@ -149,7 +150,7 @@ fn passing_addresses(table: &str) -> Vec<IpAddr> {
     table.lines().filter_map(passing).collect()
 }
 
-/// The addresses that are listened on, the public one first.
+/// Returns the concrete addresses that the node listens on, with the public one first.
 fn listened(connection: &Connection, interfaces: &[IpAddr]) -> Vec<SocketAddr> {
     let public = if connection.external.is_empty() { connection.public_ip.map(IpAddr::V4) } else { None };
     let of_listener = |socket: &SocketAddr| {
@@ -166,8 +167,8 @@ fn listened(connection: &Connection, interfaces: &[IpAddr]) -> Vec<SocketAddr> {
     connection.listen.iter().flat_map(of_listener).collect()
 }
 
-/// The addresses that the operator names, and then those that are listened on: many routers do not turn a housemate's connection to the
-/// public address back inside.
+/// Returns the addresses to announce: the configured external ones, then the listen addresses. The latter are needed because many routers
+/// do not support NAT hairpinning for peers on the same LAN.
 fn addresses(connection: &Connection, interfaces: &[IpAddr]) -> Vec<String> {
     let mut sockets = listened(connection, interfaces);
     // The same port at the router's address is only a guess, and may lead to a housemate. Another address stays, in case the router lies.
@@ -199,8 +200,8 @@ fn addresses(connection: &Connection, interfaces: &[IpAddr]) -> Vec<String> {
     once
 }
 
-/// Whether the interface leads only to this machine's containers or virtual machines. Other machines have the same address on theirs,
-/// and would find themselves there. A bridge that an operator has named, such as `br0` or `br-lan`, may be the way out.
+/// Returns true if the interface only leads to this machine's containers or virtual machines. Other machines use the same address on their
+/// own bridges, and would dial themselves. A bridge that an operator named, such as `br0` or `br-lan`, may be the real uplink.
 fn is_local_bridge(name: &str) -> bool {
     let is_id = |id: &str| id.len() == 12 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
     ["docker", "podman", "cni", "flannel", "virbr", "lxcbr", "lxdbr", "incusbr"]

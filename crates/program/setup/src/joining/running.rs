@@ -1,11 +1,12 @@
-//! A newcomer joins a running cluster: it asks the node that has invited it, in a subprotocol of that node (docs/protocol/joining.md).
+//! Lets a new operator join a running cluster. The joining node sends requests to the inviting node, in one of that node's subprotocols
+//! (docs/protocol/joining.md).
 //!
 //! ```text
-//!   newcomer ── Part ──► the lock, the changed fee recipients
-//!            ── Join, with its record ──► the node suggests it ──► the statements about that, the peers' addresses
+//!   joining node ── Part ──► the lock, the fee recipient overrides
+//!                ── Join, with its record ──► the inviter suggests adding it ──► the signed messages about that, the peers' addresses
 //! ```
 //!
-//! The newcomer trusts the invitation for the hash of the lock, and checks all else against that lock.
+//! The joining node trusts the invitation for the lock's hash, and checks everything else against that lock.
 
 mod inviter;
 mod messages;

@@ -1,4 +1,4 @@
-//! What a node keeps while the cluster is set up. Each file is replaced as a whole.
+//! Persists a node's state during cluster setup. Each file is replaced as a whole.
 
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
@@ -11,10 +11,10 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// Longest file. The terms of 65,536 validators take half of it.
+/// Maximum size of a state file. The parameters for 65,536 validators take half of this.
 const MAX_BYTES: usize = 32 << 20;
 
-/// Only this user may read it: it contains invitations.
+/// The file mode. Only the owner may read the files, because they contain invitations.
 const PRIVATE: u32 = 0o600;
 
 /// Reads a file that an earlier run has written.
@@ -41,7 +41,7 @@ pub(super) fn remove(path: &Path) -> Result<(), Error> {
     Ok(directory::remove_durably(path)?)
 }
 
-/// The node's key, which is made at the first call.
+/// Loads the node's key from `directory`, generating it on first use.
 pub(super) fn node_key(directory: &Path) -> Result<NodeKey, Error> {
     let path = directory.join(names::PRIVATE_KEY);
     if path.try_exists().map_err(|cause| unreadable(&path, cause))? {

@@ -1,7 +1,7 @@
-//! Facts about a running node that its `/status.json` lacks, as commands read them.
+//! Reads the facts about a running node that its `/status.json` does not include, for use by commands.
 //!
-//! After an upgrade, a command meets a node of an earlier release until that node restarts. Every release tells these facts in its metrics,
-//! whose names never change. So this file reads the metrics, and no other code needs to know their text.
+//! After an upgrade, a command talks to a node of an earlier release until that node restarts. Every release reports these facts in its
+//! metrics, whose names never change. So this file parses the metrics, and no other code needs to know their format.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,10 +10,10 @@ use std::time::Duration;
 use diagnosis::probes::running_node::{NodeMetrics, Pings};
 use https::web;
 
-/// Longest page of metrics.
+/// Maximum size of the metrics page.
 const MAX_BYTES: usize = 64 << 20;
 
-/// Asks the node at this monitoring address. Returns `None` if nothing answers there, or a node with another name.
+/// Fetches the metrics of the node at this monitoring address. Returns `None` if nothing responds, or if the node is not called `name`.
 pub(crate) async fn fetch(address: SocketAddr, name: &str) -> Option<NodeMetrics> {
     let page = web::get_at(address, "/metrics", MAX_BYTES).await.ok()?;
     let page = String::from_utf8_lossy(&page);

@@ -1,7 +1,7 @@
 //! Warnings about a suggestion that depend on more than the lock: on other suggestions, the node's files, or the chain. They can change
-//! while the suggestion waits.
+//! while the suggestion is pending.
 //!
-//! `phalanx approve` and the dashboard both take them from here. An operator without a shell decides on the dashboard alone.
+//! `phalanx approve` and the dashboard both use this module, because an operator without shell access decides from the dashboard alone.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use store::fees::{self, LastPaid};
 /// The registration that is in effect for each validator.
 pub type Registrations = BTreeMap<GroupKey, ValidatorRegistration>;
 
-/// Returns a warning for each other suggestion that cannot be carried out beside this one, or of which one may end the other.
+/// Returns a warning for each other suggestion that cannot be executed alongside this one, or where one may cancel the other.
 pub fn conflicts(pool: &SuggestionPool, entry: &Entry, now: u64) -> Vec<String> {
     let conflicts = |other: &&Entry| {
         let counts = match other.state(now) {
@@ -126,7 +126,7 @@ pub fn blocked_exits<'a>(
 /// The warning that follows those of [`blocked_exits`].
 pub const BLOCKED_EXITS_ARE_SIGNED: &str = "your approval also signs these exits, and the nodes will publish each one as soon as the chain accepts it";
 
-/// Returns the first of these registrations that neither is in effect nor can take effect, with the one that is in effect instead.
+/// Returns the first registration in `messages` that is not in effect and is too old to take effect, paired with the one in effect instead.
 pub fn first_outdated<'a>(
     messages: &'a [ValidatorRegistration],
     present: &'a Registrations,
@@ -136,7 +136,7 @@ pub fn first_outdated<'a>(
     pairs.find(|(message, known)| message != known && message.timestamp <= known.timestamp)
 }
 
-/// Returns a warning if a later registration is in effect than one of these.
+/// Returns a warning if one of `messages` has been superseded by a newer registration that is already in effect.
 pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations) -> Option<String> {
     let (message, _) = first_outdated(messages, present)?;
     Some(format!(
@@ -145,7 +145,7 @@ pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations
     ))
 }
 
-/// Returns a warning if a registration changes the gas limit and also returns to the lock's fee recipient or a former one. That may be a
+/// Returns a warning if a registration changes the gas limit and also reverts to the lock's fee recipient or a previous one. That may be a
 /// mistake: earlier releases do not mark a change of the gas limit alone, and no signature covers the mark.
 ///
 /// `paid_instead` has the fee recipients that the node uses in place of those in `present`.

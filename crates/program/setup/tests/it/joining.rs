@@ -52,10 +52,10 @@ fn connection() -> Connection {
     Connection { listen: vec![socket.expect("a free port")], ..Connection::default() }
 }
 
-/// An operator who decides in advance and passes on what it is told.
+/// A scripted operator with a predetermined decision. It forwards everything that it is shown to the test.
 struct Script {
     accepts: Option<bool>,
-    /// The questions that it leaves open.
+    /// The prompts that this operator leaves unanswered.
     open: Vec<oneshot::Sender<bool>>,
     progress: mpsc::UnboundedSender<Progress>,
     requested: mpsc::UnboundedSender<Definition>,
@@ -189,7 +189,7 @@ async fn all_operators_are_prompted_with_the_same_definition() {
     for name in names {
         let invitee = Invitee::load(&place.path().join(name)).expect("readable").expect("saved");
         let mut other = Running::invitee(invitee, Some(true));
-        // Nobody can tell it anything, but it knows all.
+        // No other node is running, so this progress can only come from the saved state.
         assert!(other.progress.recv().await.is_some());
         other.stop.cancel();
     }

@@ -1,4 +1,5 @@
-//! What follows if validators exit now: what delays it, until when the nodes must run, and when and where the money arrives.
+//! Forecasts what happens if validators exit now: what delays the exit, how long the nodes must keep running, and when and where the funds
+//! arrive.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +13,16 @@ use super::rules::{after, sum};
 use super::stages::balance_of;
 use super::top_ups::{PAID_BACK, queued_top_ups};
 
-/// The end of the exit queue.
+/// The tail of the exit queue: its last epoch, and the churn that is left in that epoch.
 struct Queue {
     epoch: Epoch,
-    /// The Gwei that can still leave in that epoch.
+    /// The remaining exit churn in `epoch`, in Gwei.
     room: u64,
     per_epoch: u64,
 }
 
 impl Queue {
-    /// Partial withdrawals share the queue with exits, and consolidations have their own.
+    /// Reconstructs the tail of the exit queue. Partial withdrawals share the queue with exits, while consolidations have their own.
     fn of(facts: &Facts) -> Option<Queue> {
         let per_epoch = facts.churn()?.exits;
         let is_source = |index| facts.consolidations.as_ref().is_some_and(|all| all.contains_key(index));
@@ -37,7 +38,7 @@ impl Queue {
         Some(Queue { epoch, room: per_epoch.saturating_sub(used), per_epoch })
     }
 
-    /// The epoch in which this amount leaves, as in `compute_exit_epoch_and_update_churn`.
+    /// Appends `gwei` to the queue and returns its exit epoch, like `compute_exit_epoch_and_update_churn` in the spec.
     fn join(&mut self, earliest: Epoch, gwei: u64) -> Epoch {
         if self.epoch < earliest {
             self.epoch = earliest;
@@ -63,7 +64,7 @@ pub(super) fn withdrawn_from(facts: &Facts, amounts: impl IntoIterator<Item = u6
     Some(after(last, facts.rules.withdrawal_delay()))
 }
 
-/// What an operator should know before these validators exit, one statement a line.
+/// Returns what an operator should know before these validators exit, as one note per line.
 pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
     let known = keys.iter().filter_map(|key| facts.validators.get(key));
     let validators: Vec<&Validator> = known.filter(|known| known.details.exit_epoch.is_none()).collect();
@@ -122,7 +123,7 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
     lines
 }
 
-/// Says that other validators' stakes are on their way into this one.
+/// Returns a warning if a consolidation of other validators into `target` is pending.
 fn consolidation_warning(facts: &Facts, target: &Validator) -> Option<String> {
     let sources = facts.consolidations.iter().flatten().filter(|(_, into)| **into == target.index);
     let sources: Vec<_> = sources.map(|(source, _)| *source).collect();
@@ -137,7 +138,7 @@ fn consolidation_warning(facts: &Facts, target: &Validator) -> Option<String> {
     ))
 }
 
-/// Says until when validators that exit in these epochs may have sync committee duties, if that is later.
+/// Returns a warning if these validators may have sync committee duties after their exit epochs, including until when.
 ///
 /// A committee is chosen a whole period before it serves, from the validators that are active then.
 pub fn sync_committee_warning(facts: &Facts, exits: &[(&Validator, Epoch)]) -> Option<String> {
@@ -170,7 +171,8 @@ pub fn sync_committee_warning(facts: &Facts, exits: &[(&Validator, Epoch)]) -> O
     [certain, possible].into_iter().flatten().reduce(|one, other| format!("{one} {other}"))
 }
 
-/// `exit` is the expected epoch of the last exit, or else the earliest one.
+/// Describes when and where the validators' balances will be paid out. `exit` is the expected epoch of the last exit, or `Err` with the
+/// earliest possible epoch if that is unknown.
 fn payments(facts: &Facts, validators: &[&Validator], exit: Result<Epoch, Epoch>) -> Vec<String> {
     let first = after(exit.unwrap_or_else(|earliest| earliest), facts.rules.withdrawal_delay());
     let when = match facts.active {

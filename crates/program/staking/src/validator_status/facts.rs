@@ -1,4 +1,4 @@
-//! What beacon nodes tell about the cluster's validators and the chain's queues. What they do not tell stays unknown.
+//! Reads the cluster's validators and the chain's queues from beacon nodes. Anything that they do not report stays unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,45 +11,46 @@ use eth::{Epoch, Hash32, Slot, Spec, ValidatorIndex};
 
 use super::rules::{Churn, Rules, after, sum};
 
-/// How many epochs the finalized one may be behind while times are still estimated. Two are normal.
+/// How many epochs finality may lag before times are no longer estimated. A lag of two is normal.
 const FINALITY_LAG: u64 = 4;
 
-/// The chain, as far as it was read.
+/// The chain state that has been read so far: the cluster's validators and the chain's queues. Forecasts and request checks are based on
+/// it.
 #[derive(Clone, Debug)]
 pub struct Facts {
-    /// The present, as Unix time.
+    /// The current Unix time.
     pub now: u64,
     /// The validators that are on the chain.
     pub validators: BTreeMap<GroupKey, Validator>,
-    /// Why something could not be read.
+    /// Messages that explain why some data could not be read.
     pub problems: Vec<String>,
-    /// Whether the head was old or unverified when it was last looked at.
+    /// Whether the beacon node's head was old or unverified at the last check.
     pub is_stale: bool,
     pub(super) rules: Rules,
-    /// About how many validators of the chain are active.
+    /// The approximate number of active validators on the chain.
     pub(super) active: Option<u64>,
     pub(super) is_finalizing: bool,
     /// The queued deposits of each validator of the lock. It is empty until the queue is read.
     pub(super) deposits: BTreeMap<GroupKey, Paid>,
-    /// The Gwei in the queue of deposits for each known validator, also for one that is not in the lock.
+    /// The Gwei in the deposit queue for each known validator, including those that are not in the lock.
     pub(super) top_ups: Option<BTreeMap<GroupKey, u64>>,
-    /// The target of each consolidation, by its source.
+    /// Maps the source of each pending consolidation to its target.
     pub(super) consolidations: Option<BTreeMap<ValidatorIndex, ValidatorIndex>>,
     pub(super) withdrawals: Option<Vec<PendingWithdrawal>>,
     /// All exiting validators of the chain.
     pub(super) exiting: Option<Vec<Validator>>,
-    /// The members of the present and the next sync committee, with the epoch in which they are free.
+    /// The members of the current and next sync committees, each with the epoch at which its duties end.
     pub(super) sync_members: Option<BTreeMap<ValidatorIndex, Epoch>>,
 }
 
 /// One validator's deposits in the queue, without those that the chain will drop.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Paid {
-    /// Its balance when the queue was read. What it has gained since has left the queue.
+    /// The validator's balance when the queue was read. Any later increase is taken to have come from the queue.
     pub(super) balance: u64,
-    /// The credentials that it will have, if it is not on the chain.
+    /// The withdrawal credentials that the validator will have, if it is not on chain yet.
     pub(super) credentials: Option<Hash32>,
-    /// Each amount, with the first epoch in which the balance is expected to have it.
+    /// Each deposit's amount, with the first epoch in which the balance is expected to include it.
     pub(super) amounts: Vec<(u64, Epoch)>,
 }
 
@@ -78,12 +79,12 @@ impl Facts {
         Slot(self.now.saturating_sub(spec.genesis.genesis_time).saturating_mul(1000) / spec.slot_duration_ms)
     }
 
-    /// The present epoch.
+    /// Returns the current epoch.
     pub fn epoch(&self) -> Epoch {
         self.rules.spec.epoch_of(self.slot())
     }
 
-    /// A Unix time in words, with how long it is until then.
+    /// Formats a Unix time for display, including the time remaining if it is in the future.
     pub fn shown_time(&self, time: u64) -> String {
         match time.saturating_sub(self.now) {
             0 => utc_time(time),
@@ -91,24 +92,25 @@ impl Facts {
         }
     }
 
-    /// The beginning of an epoch in words.
+    /// Formats the start time of `epoch` for display.
     pub(super) fn when(&self, epoch: Epoch) -> String {
         self.shown_time(self.rules.time(epoch))
     }
 
-    /// No route tells the active stake, so each validator counts with 32 ETH. That errs towards longer waits.
+    /// Estimates the churn limits. No API route reports the total active stake, so each validator counts as 32 ETH, which errs towards
+    /// longer waits.
     pub(super) fn churn(&self) -> Option<Churn> {
         Some(self.rules.churn(self.active?.saturating_mul(FULL_DEPOSIT), self.epoch()))
     }
 
-    /// The partial withdrawals that wait for a validator: their sum, and the epoch of the last.
+    /// Returns the sum of a validator's pending partial withdrawals, and the epoch of the last one.
     pub(super) fn withdrawing(&self, index: ValidatorIndex) -> Option<(u64, Epoch)> {
         let own = || self.withdrawals.iter().flatten().filter(|pending| pending.validator_index == index);
         let last = own().map(|pending| pending.withdrawable_epoch).max()?;
         Some((sum(own().map(|pending| pending.amount)), last))
     }
 
-    /// The Gwei that wait to be withdrawn from a validator at its owner's request, and the Unix time from which all are paid.
+    /// Returns the Gwei in a validator's pending partial withdrawals, and the Unix time from which all of them are payable.
     pub fn partial_withdrawal(&self, index: ValidatorIndex) -> Option<(u64, u64)> {
         self.withdrawing(index).map(|(gwei, epoch)| (gwei, self.rules.time(epoch)))
     }
@@ -117,7 +119,7 @@ impl Facts {
         response.map_err(|error| self.problems.push(error.to_string())).ok()
     }
 
-    /// Whether the beacon node's head is verified and recent. If not, the reason is among the problems.
+    /// Returns true if the beacon node's head is verified and recent. Otherwise adds the reason to `problems`.
     pub async fn has_fresh_head(&mut self, client: &Client) -> bool {
         let Some(head) = self.noted(client.head().await) else { return false };
         self.now = self.now.max(store::clock::unix_now());
@@ -159,9 +161,9 @@ impl Facts {
         }
     }
 
-    /// Reads the queue of deposits, which has tens of megabytes on mainnet. Returns its length if it was read.
+    /// Reads the deposit queue, which is tens of megabytes on mainnet. Returns its length on success.
     pub async fn read_deposits(&mut self, client: &Client, lock: &Lock) -> Option<usize> {
-        // A deposit that leaves the queue between two requests would be in neither answer, or in both.
+        // A deposit that leaves the queue between two requests would be in neither response, or in both.
         for _ in 0..2 {
             if !self.has_fresh_head(client).await {
                 return None;
@@ -197,7 +199,7 @@ impl Facts {
         None
     }
 
-    /// Plays `process_pending_deposits` on the queue, for a chain that finalizes in time.
+    /// Simulates `process_pending_deposits` on the queue, assuming that the chain finalizes on time.
     pub(super) fn take_deposits(&mut self, lock: &Lock, queue: &[PendingDeposit]) {
         let per_epoch = self.churn().map_or(u64::MAX, |churn| churn.deposits);
         let most = self.rules.number("MAX_PENDING_DEPOSITS_PER_EPOCH");
@@ -242,7 +244,7 @@ impl Facts {
         self.deposits = ours.into_iter().map(|(key, (_, paid))| (key, paid)).collect();
     }
 
-    /// Reads the consolidations that wait.
+    /// Reads the pending consolidations.
     pub async fn read_consolidations(&mut self, client: &Client) {
         let pair = |pending: PendingConsolidation| (pending.source_index, pending.target_index);
         if let Some(pending) = self.noted(client.pending_consolidations().await) {
@@ -250,12 +252,12 @@ impl Facts {
         }
     }
 
-    /// Reads the partial withdrawals that wait.
+    /// Reads the pending partial withdrawals.
     pub async fn read_withdrawals(&mut self, client: &Client) {
         self.withdrawals = self.noted(client.pending_withdrawals().await);
     }
 
-    /// Reads the members of the two sync committees that are chosen already.
+    /// Reads the members of the current and next sync committees.
     pub async fn read_sync_committees(&mut self, client: &Client) {
         let period = self.rules.spec.epochs_per_sync_committee_period;
         let next = after(Epoch(self.epoch().0 / period * period), period);
@@ -267,7 +269,7 @@ impl Facts {
         self.sync_members = Some(present.chain(coming).collect());
     }
 
-    /// Reads the deposits that wait for validators on the chain. The chain does not check their signatures.
+    /// Reads the pending deposits for validators that are already on chain. The chain does not check their signatures.
     pub(super) async fn read_top_ups(&mut self, client: &Client) {
         if let Some(queue) = self.noted(client.pending_deposits().await) {
             self.take_top_ups(&queue);
@@ -286,7 +288,7 @@ impl Facts {
         self.top_ups = Some(top_ups);
     }
 
-    /// Reads all that the forecast of an exit needs.
+    /// Reads everything that an exit forecast needs.
     pub async fn read_for_exits(&mut self, client: &Client) {
         self.read_pace(client).await;
         self.read_withdrawals(client).await;
@@ -299,7 +301,7 @@ impl Facts {
     }
 }
 
-/// Validators by their indices, in words. A long list is cut.
+/// Formats validator indices for a message, such as "validators 1, 2". Truncates a long list.
 pub(super) fn named(indices: impl IntoIterator<Item = ValidatorIndex>) -> String {
     const SHOWN: usize = 5;
     let all: BTreeSet<ValidatorIndex> = indices.into_iter().collect();

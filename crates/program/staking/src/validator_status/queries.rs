@@ -1,4 +1,4 @@
-//! Which facts each command reads.
+//! Fetches the chain facts that each command needs.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +14,12 @@ use crate::Error;
 use crate::chain_view::{ChainView, Endpoints};
 
 impl ChainView {
-    /// The validators alone, without the chain's queues.
+    /// Returns facts that cover only the validators, without the chain's queues.
     pub fn facts(&self) -> Facts {
         Facts::new(self.spec.clone(), self.validators.clone(), unix_now())
     }
 
-    /// What the stages of the lock's validators follow from.
+    /// Fetches the facts needed to determine the lifecycle stage of each validator in the lock.
     pub async fn facts_for_stages(&self, lock: &Lock) -> Facts {
         let mut facts = self.facts();
         facts.read_pace(&self.client).await;
@@ -32,7 +32,7 @@ impl ChainView {
         facts
     }
 
-    /// What the forecast of an exit follows from.
+    /// Fetches the facts needed for an exit forecast.
     pub async fn facts_for_exits(&self) -> Facts {
         let mut facts = self.facts();
         facts.read_for_exits(&self.client).await;
@@ -41,11 +41,11 @@ impl ChainView {
 }
 
 impl Request {
-    /// Checks the request with each beacon node by itself. All that have a fresh head have to allow the same transactions.
-    /// If money goes into a validator, each beacon node has to be heard.
+    /// Checks the request against each beacon node separately. All that have a fresh head must allow the same transactions. If funds go
+    /// into a validator, every beacon node must confirm it.
     ///
     /// # Errors
-    /// Why the request must not be sent, in words.
+    /// Returns a message that explains why the request must not be sent.
     pub async fn check_on_chain(
         &self,
         endpoints: &Endpoints,
@@ -97,7 +97,7 @@ impl Request {
         Ok(first)
     }
 
-    /// The facts of one beacon node, or why its head is of no use.
+    /// Fetches the facts for this request from one beacon node. The inner error explains why its head is unusable.
     async fn facts(
         &self,
         endpoint: Endpoints,

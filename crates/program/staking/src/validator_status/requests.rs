@@ -1,7 +1,7 @@
-//! Whether the chain would heed a wallet's request.
+//! Checks whether the beacon chain would honour a wallet's request.
 //!
-//! The contracts take any request, and the beacon chain then ignores one that breaks a condition of
-//! `process_withdrawal_request` or `process_consolidation_request`. So what is unknown counts as broken here.
+//! The contracts accept any request, and the beacon chain then ignores one that violates a condition of `process_withdrawal_request` or
+//! `process_consolidation_request`. So a condition that cannot be checked counts as violated here.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -23,7 +23,7 @@ use super::transaction::Transaction;
 use crate::burn::{self, Money};
 use crate::contracts::DEPOSIT_CONTRACT;
 
-/// A validator as a person names it.
+/// A validator as the user identifies it, by public key or by index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {
     /// By its public key.
@@ -56,25 +56,25 @@ pub enum Action {
     Exit,
 }
 
-/// What the owner wants.
+/// An operation that the validators' owner wants to send from their wallet, such as a top-up or a withdrawal.
 #[derive(Clone, Debug)]
 pub struct Request {
     /// What to do.
     pub action: Action,
-    /// For which validators. Only the sources of a consolidation may be outside the cluster.
+    /// The validators to act on. Only the sources of a consolidation may be outside the cluster.
     pub validators: Vec<Named>,
-    /// The address with which the owner has confirmed that stake goes to another one than expected.
+    /// The withdrawal address that the owner typed to confirm that the stake goes somewhere other than expected.
     pub stake_goes_to: Option<Address>,
 }
 
-/// A request that the chain would heed.
+/// A request that passed all checks, with the transactions that execute it.
 #[derive(Clone, Debug)]
 pub struct Checked {
-    /// The chain of the transactions.
+    /// The chain ID for the transactions.
     pub chain_id: u64,
-    /// One for each validator.
+    /// One transaction per validator.
     pub transactions: Vec<Transaction>,
-    /// What follows from them, one statement a line.
+    /// The consequences of the transactions, as one note per line.
     pub notes: Vec<String>,
 }
 
@@ -133,10 +133,10 @@ impl Owned<'_> {
 }
 
 impl Request {
-    /// The transactions, if the chain would heed all of them.
+    /// Returns the transactions for this request, if the chain would honour all of them.
     ///
     /// # Errors
-    /// The first condition that does not hold or cannot be checked, in words.
+    /// Returns a message about the first condition that does not hold or cannot be checked.
     pub fn check(&self, lock: &Lock, facts: &Facts) -> Result<Checked, String> {
         let is_consolidation = matches!(self.action, Action::Consolidate(_));
         let found = self.validators.iter().map(|name| find(lock, facts, *name, !is_consolidation));
@@ -178,8 +178,8 @@ impl Request {
         Ok(Checked { chain_id: chain_id(lock, facts)?, transactions, notes })
     }
 
-    /// Money that goes into a validator comes out only at its withdrawal address. That has to be the lock's and that of all
-    /// sources, or the one that the owner has typed.
+    /// Checks the target's withdrawal address, which is the only way to get funds back out. It must match the lock's address and that of
+    /// every source, or the address that the owner typed.
     fn require_owner(&self, lock: &Lock, target: &Owned<'_>, sources: &[Owned<'_>]) -> Result<(), String> {
         if let Err(burned) = burn::check(lock.definition.fork_version, [(Money::Stake, target.address)]) {
             return target.refuse(format!("must not receive funds: {}", burned.0));
@@ -355,10 +355,10 @@ impl Request {
     }
 }
 
-/// Transactions and notes.
+/// The transactions for an action, and the notes to show with them.
 type Made = (Vec<Transaction>, Vec<String>);
 
-/// The built-in chain id of the lock's network, or else the one that the beacon node has told.
+/// Returns the built-in chain ID of the lock's network, or else the one that the beacon node reported.
 fn chain_id(lock: &Lock, facts: &Facts) -> Result<u64, String> {
     if let Some(known) = lock.definition.network() {
         return Ok(known.chain_id);

@@ -1,32 +1,32 @@
-//! The constants by which the chain paces deposits, exits and withdrawals.
+//! The chain constants and churn limits that determine how fast deposits, exits and withdrawals are processed.
 
 use std::collections::BTreeMap;
 
 use cluster::FULL_DEPOSIT;
 use eth::{Address, Epoch, Fork, Spec};
 
-/// `EFFECTIVE_BALANCE_INCREMENT`.
+/// One ETH in Gwei, which is `EFFECTIVE_BALANCE_INCREMENT` in the spec.
 pub(super) const ETH: u64 = 1_000_000_000;
 
-/// `MAX_EFFECTIVE_BALANCE_ELECTRA`.
+/// The maximum effective balance of a compounding validator, in Gwei (`MAX_EFFECTIVE_BALANCE_ELECTRA`).
 pub(super) const MAX_STAKE: u64 = 2048 * ETH;
 
-/// The last second of the year 9999. A beacon node may name any epoch.
+/// The last second of the year 9999. Times are capped at this, because a beacon node may report any epoch.
 const LAST_TIME: u64 = 253_402_300_799;
 
 /// The chain's configuration.
 #[derive(Clone, Debug)]
 pub(super) struct Rules {
     pub(super) spec: Spec,
-    /// The constants of the preset, and over them those that a beacon node has told.
+    /// The preset's constants, overridden by any that a beacon node reported.
     constants: BTreeMap<String, String>,
-    /// What a beacon node has told. The preset's value would send a transaction to mainnet.
+    /// The chain ID that a beacon node reported. It never falls back to the preset, whose value would send a transaction to mainnet.
     pub(super) chain_id: Option<u64>,
-    /// What a beacon node has told, for the same reason.
+    /// The deposit contract that a beacon node reported. It never falls back to the preset, which has mainnet's address.
     pub(super) deposit_contract: Option<Address>,
 }
 
-/// How much stake may move in an epoch, in Gwei.
+/// The churn limits: how much stake may be deposited, exited or consolidated per epoch, in Gwei.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Churn {
     pub(super) deposits: u64,
@@ -46,7 +46,7 @@ impl Rules {
         self.constants.extend(reported);
     }
 
-    /// A constant by its name in the specifications. It is at least 1, so that it can divide.
+    /// Looks up a constant by its name in the spec. The result is at least 1, so it is safe as a divisor.
     pub(super) fn number(&self, name: &str) -> u64 {
         self.constants.get(name).and_then(|text| text.parse().ok()).unwrap_or(1).max(1)
     }
@@ -65,22 +65,22 @@ impl Rules {
         Churn { deposits: capped, exits: capped, consolidations: all - capped }
     }
 
-    /// Whether a chain with this active stake takes consolidations.
+    /// Returns true if a chain with this much active stake accepts consolidations.
     pub(super) fn takes_consolidations(&self, stake: u64, epoch: Epoch) -> bool {
         self.churn(stake, epoch).consolidations > FULL_DEPOSIT
     }
 
-    /// When an activation or an exit takes effect that the chain decides in this epoch.
+    /// Returns the epoch at which an activation or exit takes effect if the chain processes it in epoch `decided`.
     pub(super) fn in_effect(&self, decided: Epoch) -> Epoch {
         after(after(decided, 1), self.number("MAX_SEED_LOOKAHEAD"))
     }
 
-    /// The epochs from an exit to the first one in which the stake can be paid.
+    /// Returns the number of epochs from an exit until the stake becomes withdrawable.
     pub(super) fn withdrawal_delay(&self) -> u64 {
         self.number("MIN_VALIDATOR_WITHDRAWABILITY_DELAY")
     }
 
-    /// The epochs in which the sweep pays each of this many validators once.
+    /// Returns the number of epochs that one full withdrawal sweep over this many validators takes.
     pub(super) fn sweep_epochs(&self, validators: u64) -> u64 {
         validators.div_ceil(self.number("MAX_WITHDRAWALS_PER_PAYLOAD")).div_ceil(self.spec.slots_per_epoch)
     }
@@ -92,12 +92,12 @@ impl Rules {
     }
 }
 
-/// The epoch that many later.
+/// Adds `epochs` to `epoch`, saturating on overflow.
 pub(super) fn after(epoch: Epoch, epochs: u64) -> Epoch {
     Epoch(epoch.0.saturating_add(epochs))
 }
 
-/// The sum of amounts that a beacon node has named.
+/// Sums the amounts, saturating on overflow because they come from a beacon node.
 pub(super) fn sum(amounts: impl IntoIterator<Item = u64>) -> u64 {
     amounts.into_iter().fold(0, u64::saturating_add)
 }

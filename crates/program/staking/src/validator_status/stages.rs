@@ -1,4 +1,4 @@
-//! Each validator's stage, and the time of its next.
+//! Determines each validator's lifecycle stage, and when it will reach the next one.
 
 use beacon::api::{Validator, ValidatorStatus};
 use cluster::{Balance, GroupKey, Lock};
@@ -8,7 +8,7 @@ use eth::{Address, Epoch};
 use super::facts::Facts;
 use super::rules::{after, sum};
 
-/// Where each validator of the lock stands, in the lock's order. `fee_recipient` says where its fees go now.
+/// Returns a status summary for each validator, in the lock's order. `fee_recipient` returns a validator's current fee recipient.
 pub fn summaries(
     lock: &Lock,
     facts: &Facts,
@@ -54,7 +54,8 @@ pub fn summaries(
     lock.validators.iter().enumerate().map(summary).collect()
 }
 
-/// The validator's deposits that still wait. `None` if the queue is unread, or lacked a deposit that was credited since.
+/// Returns the validator's deposits that are still queued. Returns `None` if the queue has not been read, or if it did not contain a
+/// deposit that has since been credited.
 pub(super) fn still_queued<'a>(facts: &'a Facts, key: &GroupKey) -> Option<&'a [(u64, Epoch)]> {
     let paid = facts.deposits.get(key)?;
     let balance = facts.validators.get(key).map_or(0, |known| known.balance);
@@ -79,7 +80,8 @@ fn fixed(facts: &Facts, stage: Stage, epoch: Option<Epoch>) -> Option<NextStage>
     Some(NextStage { stage, time: epoch.map(|epoch| facts.rules.time(epoch)), is_fixed: epoch.is_some() })
 }
 
-/// The status may be of the last epoch, so the epochs that the chain has fixed count too.
+/// Determines the stage of a validator that is on chain. Its reported status may be from the previous epoch, so its activation and exit
+/// epochs are also considered.
 fn on_chain(facts: &Facts, validator: &Validator, queued: Option<&[(u64, Epoch)]>) -> Standing {
     use ValidatorStatus as Status;
     let now = facts.epoch();
@@ -118,7 +120,7 @@ pub(super) fn balance_of(validator: &Validator) -> Balance {
     Balance { effective: validator.details.effective_balance.unwrap_or(first.effective), ..first }
 }
 
-/// A validator that has this balance from this epoch on, and these deposits later.
+/// Determines the stage of a pending validator that has `balance` from epoch `since` on, and will receive the `later` deposits.
 fn with_deposits(facts: &Facts, balance: Balance, since: Epoch, later: &[(u64, Epoch)]) -> Standing {
     let amounts: Vec<u64> = later.iter().map(|(amount, _)| *amount).collect();
     // Each deposit has at least 1 ETH, so this bounds the work for a validator that somebody floods with them.
@@ -130,7 +132,7 @@ fn with_deposits(facts: &Facts, balance: Balance, since: Epoch, later: &[(u64, E
     (Stage::Queued, estimated(facts, Stage::Activating, expected))
 }
 
-/// The epoch by which the stake of a validator with an exit has left it: at most one round of the sweep after it may.
+/// Returns the epoch by which an exited validator's stake will have been paid out: at most one sweep after it becomes withdrawable.
 fn paid_out_by(facts: &Facts, validator: &Validator) -> Option<Epoch> {
     let withdrawable = validator.details.withdrawable_epoch?;
     let is_source = facts.consolidations.as_ref().is_some_and(|all| all.contains_key(&validator.index));

@@ -1,4 +1,4 @@
-//! Deposits that still wait in the chain's queue. Every screen before a step that cannot be undone names them.
+//! Warns about deposits that are still in the chain's queue. Every prompt before an irreversible step shows this warning.
 
 use cluster::GroupKey;
 use cluster::words::eth;
@@ -6,13 +6,13 @@ use cluster::words::eth;
 use super::facts::{Facts, named};
 use super::rules::sum;
 
-/// What becomes of a deposit for a validator that exits, or is the source of a consolidation.
+/// Explains what happens to a queued deposit if its validator exits, or is the source of a consolidation.
 pub(super) const PAID_BACK: &str = "It will earn nothing: the chain holds it until the validator has exited, then pays it to the withdrawal address.";
 
-/// What becomes of a deposit for a validator that stays.
+/// Explains what happens to a queued deposit if its validator stays active.
 pub(super) const ADDED_LATER: &str = "It is not included in the balance yet.";
 
-/// Names the deposits that wait for these validators. `fate` says what becomes of them.
+/// Returns a warning about the queued deposits for these validators, if any. `fate` explains what will happen to the deposits.
 pub(super) fn queued_top_ups(facts: &Facts, keys: &[GroupKey], fate: &str) -> Option<String> {
     let Some(top_ups) = &facts.top_ups else {
         return Some("The beacon node did not report whether more deposits are queued.".to_owned());

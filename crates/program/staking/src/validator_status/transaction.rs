@@ -1,4 +1,4 @@
-//! The calls with which a wallet reaches the beacon chain: the deposit contract, EIP-7002 and EIP-7251.
+//! Builds a wallet's transactions for the deposit contract and for the EIP-7002 and EIP-7251 request contracts.
 
 use cluster::GroupKey;
 use eth::{Address, Container, DepositData, Hash32, SignatureBytes};
@@ -10,26 +10,26 @@ const DEPOSIT_SELECTOR: [u8; 4] = [0x22, 0x89, 0x51, 0x18];
 
 const WEI_PER_GWEI: u128 = 1_000_000_000;
 
-/// The highest fee of a request that is offered: 0.001 ETH, in Wei. It is 1 Wei unless many requests wait.
+/// The highest request fee that is ever offered: 0.001 ETH, in Wei. The fee is 1 Wei unless many requests are queued.
 const MAX_FEE: u128 = 1_000_000 * WEI_PER_GWEI;
 
-/// An unsigned transaction.
+/// An unsigned transaction for the wallet of a validator's owner to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// The validator whose stake it concerns.
+    /// The validator whose stake the transaction affects.
     pub validator: GroupKey,
-    /// The only sender that the chain heeds; `None` if anybody may send it.
+    /// The only sender whose request the chain honours, or `None` if anyone may send it.
     pub from: Option<Address>,
-    /// The contract.
+    /// The address of the contract to call.
     pub to: Address,
-    /// The deposit in Wei; `None` if the value is the contract's fee.
+    /// The deposit in Wei, or `None` if the transaction's value is the contract's request fee.
     pub deposit: Option<u128>,
     /// The call data.
     pub data: Vec<u8>,
 }
 
 impl Transaction {
-    /// A deposit without a signature. It is lost unless the validator is on the chain.
+    /// Builds an unsigned top-up deposit. The funds are lost unless the validator is already on chain.
     pub(super) fn top_up(
         contract: Address,
         validator: GroupKey,
@@ -62,23 +62,23 @@ impl Transaction {
         }
     }
 
-    /// A partial withdrawal. The amount zero means an exit.
+    /// Builds a partial withdrawal request. An amount of zero requests a full exit.
     pub(super) fn withdrawal(from: Address, validator: GroupKey, gwei: u64) -> Transaction {
         let data = [&validator.0.0[..], &gwei.to_be_bytes()].concat();
         Transaction { validator, from: Some(from), to: WITHDRAWAL_CONTRACT, deposit: None, data }
     }
 
-    /// A consolidation. One of a validator into itself is the switch to compounding.
+    /// Builds a consolidation request. Consolidating a validator into itself switches it to compounding credentials.
     pub(super) fn consolidation(from: Address, source: GroupKey, target: GroupKey) -> Transaction {
         let data = [source.0.0, target.0.0].concat();
         Transaction { validator: source, from: Some(from), to: CONSOLIDATION_CONTRACT, deposit: None, data }
     }
 }
 
-/// The value in Wei for each of `count` requests, if the contract asks this fee now; `None` if that is too much.
+/// Returns the value in Wei to send with each of `count` requests when the contract's fee is `fee`, or `None` if that is too expensive.
 ///
-/// Each request raises the fee by 6 % and too little makes the transaction fail, but the contract returns no change. So the
-/// offer covers these requests and twelve of others, and is at least 1 Gwei, which is nothing beside the gas.
+/// Each request raises the fee by 6%. Underpaying makes the transaction fail, but the contract does not refund any excess. So the offer
+/// covers these requests plus twelve from other senders. It is at least 1 Gwei, which is negligible next to the gas cost.
 pub fn fee_to_offer(fee: u128, count: usize) -> Option<u128> {
     let doublings = u32::try_from(1 + count.saturating_sub(1).div_ceil(11)).ok()?;
     let offer = fee.checked_mul(2_u128.checked_pow(doublings)?)?;

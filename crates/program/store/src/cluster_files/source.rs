@@ -39,10 +39,10 @@ pub async fn load_definition(source: &str) -> Result<Definition, Error> {
     definition_of(load(source, DEFINITION).await?, &shown(source))
 }
 
-/// Reads a definition from a path.
+/// Reads a cluster definition from a file.
 ///
 /// # Errors
-/// The file cannot be read, or is no definition. A cluster lock is refused too.
+/// The file cannot be read, or is not a cluster definition. A cluster lock is rejected too.
 pub fn read_definition(path: &Path) -> Result<Definition, Error> {
     definition_of(parse(&read(path, DEFINITION)?, path)?, path)
 }

@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use crate::{DataDirectory, directory, names};
 
-/// The marker that one cluster lock has been verified.
+/// A marker file which records that this node has verified a specific cluster lock, so that later starts can skip the verification.
 #[derive(Clone, Debug)]
 pub(crate) struct VerifiedMarker {
     path: PathBuf,
@@ -22,8 +22,8 @@ pub(crate) struct VerifiedMarker {
 }
 
 impl VerifiedMarker {
-    /// Computes the "verified" marker for the lock file `json`. `with_wallets` tells whether the verification includes the signatures of
-    /// the operators' wallets.
+    /// Computes the "verified" marker for the lock file `json`. `with_wallets` is true if the verification includes the operators' wallet
+    /// signatures.
     pub(super) fn new(
         data: &DataDirectory,
         key: &NodeKey,

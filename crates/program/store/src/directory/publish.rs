@@ -18,17 +18,17 @@ use crate::{Error, names};
 /// A newly formatted disk has this entry in its root. The entry is ignored when checking whether a directory is empty.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// Where the draft is written.
+/// Where the temporary draft directory is created: next to the target, or inside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DraftPlace {
     Sibling,
     Inside,
 }
 
-/// What to do with the draft of a killed run.
+/// What to do with a temporary draft directory that a killed process left behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Leftover {
-    /// Refuse to go on. The draft may contain the only copy of keys, so the operator has to look at it.
+    /// Fail with an error. The draft may contain the only copy of some keys, so the operator must inspect it.
     Refuse,
     /// Overwrite a leftover draft. The draft might hold the only copy of some keys. So use this only when writing the same keys again.
     Replace,
@@ -243,7 +243,7 @@ impl Draft {
 /// Empties a draft directory that a killed process has left behind.
 ///
 /// The killed process may already have moved some files from the draft into the target directory. The draft directory itself therefore
-/// stays, to tell a later run that the target is incomplete.
+/// stays, so that a later run can detect that the target is incomplete.
 fn clear_draft(draft: &Path) -> io::Result<()> {
     for entry in fs::read_dir(draft)? {
         remove(&entry?.path());

@@ -1,4 +1,4 @@
-//! Stores the end of the grace period for former fee recipients. During that period, the node still accepts blocks that pay a former
+//! Stores the end of the grace period for previous fee recipients. During that period, the node still accepts blocks that pay a previous
 //! recipient. Operators often restart their nodes right after changing a recipient, so the period must survive a restart.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, cluster_files, names};
 
-/// The maximum size of the file of former fee recipients, which is enough for 100,000 validators.
+/// The maximum size of the file of previous fee recipients, which is enough for 100,000 validators.
 const MAX_BYTES: usize = 64 << 20;
 
 #[derive(Serialize, Deserialize)]
@@ -22,12 +22,12 @@ struct Entry {
     previous: Vec<(Address, Epoch)>,
 }
 
-/// Returns the path of the file of former fee recipients.
+/// Returns the path of the file of previous fee recipients.
 pub fn path(data: &DataDirectory) -> PathBuf {
     data.path(names::PREVIOUS_FEE_RECIPIENTS)
 }
 
-/// Reads each validator's current and former fee recipients. A missing or damaged file gives an empty map.
+/// Reads each validator's current and previous fee recipients. A missing or damaged file gives an empty map.
 pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     let json = cluster_files::read("previous fee recipients", path, "", MAX_BYTES);
     let entries: Vec<Entry> = serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
@@ -37,7 +37,7 @@ pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     entries.into_iter().map(validator).collect()
 }
 
-/// Serializes each validator's current and former fee recipients as JSON, for the file at [`path`].
+/// Serializes each validator's current and previous fee recipients as JSON, for the file at [`path`].
 pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     let entry = |(key, config): (&GroupKey, &ValidatorConfig)| Entry {
         pubkey: key.0,
@@ -48,11 +48,11 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")
 }
 
-/// Returns the fee recipients that the old node hands over to the new node after a cluster change. The current recipients come from the
-/// registrations in `in_effect`. The former recipients come from the old node's file at `path`.
+/// Returns the fee recipients that the old node passes to the new node after a cluster change. The current recipients come from the
+/// registrations in `in_effect`. The previous recipients come from the old node's file at `path`.
 ///
-/// For two epochs after a fee recipient changes, a node also accepts the former recipient. The cluster lock may name an address that was
-/// replaced long ago. Without the handover, the new node would treat that address as just replaced, and accept it for two more epochs.
+/// For two epochs after a fee recipient changes, a node also accepts the previous recipient. The cluster lock may contain an address that
+/// was replaced long ago. Without the handover, the new node would treat that address as just replaced, and accept it for two more epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

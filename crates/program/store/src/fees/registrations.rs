@@ -105,12 +105,12 @@ impl Registrations {
         self.changed.lock().extend(newer);
     }
 
-    /// Notes whether a restart would lose a change, because its file could not be written.
+    /// Records whether any registration change could not be written to disk, and so would be lost on restart.
     pub fn set_has_unstored_changes(&self, has_any: bool) {
         self.has_unstored_changes.store(has_any, Ordering::SeqCst);
     }
 
-    /// Whether a restart would lose a change.
+    /// Returns true if a registration change could not be written to disk, and so would be lost on restart.
     pub fn has_unstored_changes(&self) -> bool {
         self.has_unstored_changes.load(Ordering::SeqCst)
     }

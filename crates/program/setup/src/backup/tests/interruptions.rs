@@ -1,7 +1,7 @@
-//! A restore, a switch and a catch-up are killed or fail at each of their file operations. A repetition has to leave what an
-//! undisturbed run leaves.
+//! Crash tests for a restore, a lock switch and a catch-up. Each operation is killed or made to fail at each of its file operations, and a
+//! retry must then leave the same files as an uninterrupted run.
 //!
-//! The test runs itself under strace, which disturbs one system call of the step.
+//! The test runs itself under strace, which injects a fault into one system call of the operation.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,7 +29,7 @@ const STEP: &str = "INTERRUPTED_STEP";
 const CALLS: &str =
     "?mkdir,mkdirat,write,pwrite64,fsync,fdatasync,?rename,?renameat,renameat2,?unlink,unlinkat,?rmdir";
 
-/// Only so many calls apart are disturbed, unless `PHALANX_KILL_EVERY=1` asks for all, as the release check does.
+/// Only every `EVERY`th system call is interrupted. Set `PHALANX_KILL_EVERY=1` to test all of them, as the release check does.
 const EVERY: usize = 7;
 
 type Failure = Box<dyn std::error::Error>;
@@ -48,7 +48,7 @@ fn make(step: &str, place: &Path, slots_per_epoch: u64) -> Result<(), Failure> {
         "restore" if !paths.data.lock().exists() => {
             let backup = Sealed::read(&place.join("backup"))?.open(&passphrase())?;
             match restore(&backup, &node) {
-                // The message tells the operator to look at the draft, and to delete it.
+                // The error message instructs the operator to inspect the leftover draft directory and delete it.
                 Err(Error::Store(store::Error::Leftover { path })) => {
                     fs::remove_dir_all(path).map(|()| restore(&backup, &node))??
                 }

@@ -1,5 +1,5 @@
-//! Peers delete their former key shares on the word of a node's note about its backup. So the note is compared with what the sealed
-//! file holds, for every way in which keystores can be lacking.
+//! Tests that a node's record of its backup matches what the encrypted file really holds, for every way in which keystores can be missing.
+//! Peers delete their old key shares based on that record.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -132,7 +132,7 @@ async fn back_up_and_compare(node: &Node, locks: &[Lock], case: &str) -> Option<
     restore(&backup, &new).expect("restored");
 
     let held = held(&backup, node.sources.passphrase.as_ref(), locks);
-    // A backup that lacks a share of one lock counts for neither, so the operator is asked for another.
+    // A backup that is missing a share of one lock is recorded for neither lock, so the operator is prompted for another backup.
     let expected = vec![!held.contains(&false); locks.len()];
     for data in [data, &DataDirectory::at(&new)] {
         assert_eq!(noted(data, locks), expected, "{case}: the file has {held:?}");

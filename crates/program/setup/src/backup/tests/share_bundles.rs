@@ -1,4 +1,4 @@
-//! A parcel opens only for its node's backup, and only with its lock.
+//! Tests that a share bundle can only be opened with its own node's backup and the matching cluster lock.
 
 use cluster::Lock;
 use eth::{Epoch, Root};

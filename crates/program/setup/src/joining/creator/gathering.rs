@@ -1,4 +1,4 @@
-//! The first operator's node until all operators have confirmed, or know that the set-up has ended.
+//! The creator's event loop. It runs until all operators have confirmed the definition, or know that setup was aborted.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,30 +22,29 @@ use crate::joining::{
     AgreedDefinition, Connection, FAREWELL, Operator, Progress, decided, failed, listed, places,
 };
 
-/// Refused connections that wait to be looked at. Whoever is refused connects again.
+/// Capacity of the queue of rejected connections. An overflow is harmless, because a rejected peer reconnects.
 const REFUSED: usize = 64;
 
-/// How long a node whose operator cannot be asked goes on to answer, so that the others get the number too.
+/// How long the node keeps responding when its operator cannot be prompted, so that the others also get the verification code.
 const UNDECIDED: Duration = Duration::from_secs(10);
 
-/// How long the last answer may take to leave.
+/// How long to wait for the last response to be sent before shutting down the host.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The time in which every node that runs has asked or connected at least once.
+/// The time within which every running node sends a request or connects at least once.
 const ROUND: Duration = Duration::from_secs(2);
 
-/// How long nobody may have got through before the operator of a node behind a router reads what could help.
+/// How long a node behind a router waits for its first request before it shows connectivity advice to the operator.
 const SILENCE: Duration = Duration::from_secs(15);
 
-/// How often the times of the set-up are looked at.
+/// How often the setup deadlines are checked.
 const TICK: Duration = Duration::from_millis(250);
 
 impl Creator {
-    /// Invites the others, and returns when all have joined and confirmed.
+    /// Invites the other operators, and returns when all have joined and confirmed.
     ///
     /// # Errors
-    /// The set-up has ended for all operators, others did not do their part in time, this node was stopped, or it cannot listen or
-    /// write.
+    /// Fails if setup was aborted, if it timed out waiting for others, if this node was stopped, or if it cannot listen or write.
     pub async fn agree(
         &mut self,
         connection: &Connection,
@@ -78,49 +77,50 @@ impl Creator {
     }
 }
 
-/// What the first operator's node makes of a node that wants to join.
+/// The creator's decision about a node that wants to join.
 enum Admission {
-    /// It has its place.
+    /// The node is a member.
     Member,
-    /// It uses an invitation with which another node has joined.
+    /// The node presented an invitation that another node has already used.
     Stranger,
-    /// It cannot join, for this reason.
+    /// The node cannot join, for the given reason.
     Refused(String),
 }
 
-/// Why the node stops answering those who join.
+/// What the creator does next, after it stops serving join requests.
 enum Next {
-    /// All have confirmed.
+    /// All operators have confirmed, so the ceremony starts.
     Ceremony,
-    /// The set-up has ended, and these operators wait in the ceremony, whose host needs the same port.
+    /// Setup was aborted, but these operators are already waiting in the ceremony. The ceremony host that notifies them needs the same
+    /// port.
     CallOff(BTreeSet<PeerIndex>),
 }
 
-/// The first operator's state until all operators have confirmed.
+/// The creator's in-memory state while it waits for all operators to join and confirm.
 struct Gathering<'a> {
     creator: &'a mut Creator,
     /// This node with its current addresses.
     me: Member,
     connection: &'a Connection,
     later_mapping: Option<watch::Receiver<net::Mapping>>,
-    /// The operators that have confirmed: their nodes connect with their own keys, for the ceremony.
+    /// The operators that have confirmed. This shows when their nodes connect for the ceremony, using their own keys.
     confirmed: BTreeSet<PeerIndex>,
-    /// This operator's decision.
+    /// Receives this operator's decision while the confirmation prompt is open.
     deciding: Option<oneshot::Receiver<bool>>,
     /// The operators that were last shown as missing or unconfirmed.
     shown: Option<(bool, Vec<PeerIndex>)>,
-    /// The operators that were answered with the final state: the list of all nodes, or the end of the set-up.
+    /// The operators that were sent the final state: either the full node list, or the reason why setup was aborted.
     informed: BTreeSet<PeerIndex>,
     last_informed: Instant,
     /// The operators that are known to have given up.
     called_off: BTreeSet<PeerIndex>,
-    /// When all have to have confirmed, once all have joined.
+    /// The deadline for all operators to confirm. Set once all have joined.
     confirmed_by: Option<Instant>,
-    /// If this operator cannot be asked: why the node leaves as soon as all are informed, and when at the latest.
+    /// Set if this operator cannot be prompted. Holds the error to return once all others are informed, and the deadline for returning it.
     undecided: Option<(Error, Instant)>,
-    /// When the node stops trying to tell the others that the set-up has ended.
+    /// When the node stops trying to notify the others that setup was aborted.
     farewell_ends: Option<Instant>,
-    /// What to tell this operator, and when, unless a node gets through before.
+    /// When to show connectivity advice to this operator, and its text. Cleared if a node gets through first.
     advice: Option<(Instant, String)>,
 }
 
@@ -150,7 +150,7 @@ impl Gathering<'_> {
         }
     }
 
-    /// Shows the open invitations again if the router has opened the port since they were made.
+    /// Shows the unused invitations again, with updated addresses, if the router has forwarded the port since they were created.
     fn follow_router(&mut self, operator: &mut dyn Operator) -> Result<(), Error> {
         let Some(router) = &mut self.later_mapping else { return Ok(()) };
         if !router.has_changed().unwrap_or(false) {
@@ -218,7 +218,7 @@ impl Gathering<'_> {
         }
     }
 
-    /// Asks this operator when all have joined, and ends when all have confirmed or their time is over.
+    /// Prompts this operator once all have joined. Returns the next step when all have confirmed, or an error after a deadline.
     fn advance(&mut self, operator: &mut dyn Operator) -> Result<Option<Next>, Error> {
         let unconfirmed: Vec<PeerIndex> =
             self.members().filter(|member| !self.confirmed.contains(member)).collect();
@@ -266,7 +266,8 @@ impl Gathering<'_> {
         Ok(None)
     }
 
-    /// After the set-up has ended: ends as soon as all operators know. Those who join have been answered since `began`.
+    /// Winds down an aborted setup, and returns the final error as soon as all operators know. `began` is when this node started serving
+    /// join requests.
     fn take_leave(
         &mut self,
         operator: &mut dyn Operator,
@@ -280,7 +281,7 @@ impl Gathering<'_> {
         });
         let knows = |member: &PeerIndex| self.informed.contains(member) || self.called_off.contains(member);
         let (informed, uninformed): (Vec<PeerIndex>, Vec<PeerIndex>) = self.members().partition(knows);
-        // An operator may have confirmed while its answer was on the way. Its node then connects for the ceremony.
+        // An operator may have confirmed while our response was in flight. Its node then connects for the ceremony.
         let is_done = uninformed.is_empty() && self.last_informed.elapsed() >= ROUND;
         if is_done || is_stopped || until <= Instant::now() {
             self.creator.saved.informed = informed.iter().map(|member| member.0).collect();
@@ -342,14 +343,14 @@ impl Gathering<'_> {
         Some((expires, expires.saturating_sub(u32::try_from(unix_now()).unwrap_or(u32::MAX))))
     }
 
-    /// Ends the set-up for all operators.
+    /// Aborts setup for all operators.
     fn stop(&mut self, why: String) {
         self.informed.clear();
         self.deciding = None;
         self.creator.saved.stopped = Some(why);
     }
 
-    /// An operator that has confirmed connects with its node's own key.
+    /// Marks an operator as confirmed if `peer` is its node. A node only connects with its own key after its operator has confirmed.
     fn note_confirmation(&mut self, peer: &PeerId) {
         let is_its_key =
             |invitee: &InvitedOperator| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer);
@@ -398,7 +399,7 @@ impl Gathering<'_> {
         Ok(())
     }
 
-    /// Lets a node take its place, which is on disk before the node gets its response.
+    /// Decides whether to admit a node. The admission is saved to disk before the node gets its response.
     fn admit(&mut self, from: PeerIndex, request: Request) -> Result<Admission, Error> {
         let (member, record) = match request.member.read() {
             Ok(read) => read,

@@ -1,4 +1,4 @@
-//! The running node of an operator who has invited a newcomer.
+//! The inviting side of joining a running cluster: the task in a running node that serves its operator's invitations.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -26,33 +26,34 @@ use crate::joining::invitation::OF_RUNNING_CLUSTER;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
 use crate::joining::{Connection, Invitation, places};
 
-/// How often the node looks at the file of the invitation.
+/// How often the node checks the invitation file.
 const TICK: Duration = Duration::from_millis(500);
 
-/// The pause after a failure of its own, such as of its disk.
+/// The backoff after a local failure, such as a disk error.
 const RETRY: Duration = Duration::from_secs(10);
 
 const UNREACHABLE: &str = "a joining operator could not reach this node: it has no listening port, no P2P relay and no peer that can relay the connection. \
      Ask another operator to suggest the change";
 
-/// The parts of a running node that serve its invitations.
+/// Serves a running node's invitations to joining operators. It holds the parts of the node that this needs.
 pub struct Inviter {
     /// The cluster lock.
     pub lock: Arc<Lock>,
     /// The node's key.
     pub key: NodeKey,
-    /// The node's directory, with the suggestions.
+    /// The node's data directory, which holds the suggestions.
     pub data: DataDirectory,
-    /// The changed registrations. The file need not exist.
+    /// The file of registrations that override those in the lock. It need not exist.
     pub overrides_file: PathBuf,
     /// How others reach the node.
     pub connection: Connection,
-    /// The node's connections.
+    /// The running node's P2P connections, which carry the subprotocols.
     pub carrier: Carrier,
 }
 
 impl Inviter {
-    /// Serves each invitation that the operator makes, and lets the newcomers of peers through, until the task is aborted.
+    /// Serves each invitation that the operator creates, and relays joining operators that peers have invited. Runs until the task is
+    /// aborted.
     pub async fn serve(self) -> Infallible {
         let mut last = None;
         loop {
@@ -90,7 +91,7 @@ impl Inviter {
         }
     }
 
-    /// Returns when the invitation has ended, or another one has taken its place.
+    /// Serves the current invitation. Returns when it has ended or has been replaced.
     async fn serve_one(&self, stored: &mut StoredPool, rendezvous: &Rendezvous) -> Result<(), Error> {
         let Some(found) = block_in_place(|| PendingInvitation::load(stored))? else { return Ok(()) };
         let guest = found.key(&self.key.public_key()).public_key();
@@ -150,7 +151,7 @@ impl Inviter {
                     continue;
                 }
             };
-            // A question without an answer is asked again.
+            // It is safe to drop a request, because the joining node retries it.
             match serde_json::from_slice(&query.bytes) {
                 Ok(Request::Part { document, from }) => {
                     let bytes = match document {
@@ -187,7 +188,8 @@ impl Inviter {
         Ok(())
     }
 
-    /// Puts the node's addresses into a new invitation, and deletes one that is over. Returns it if it can be served now.
+    /// Adds the node's addresses to a new invitation, or deletes an invitation that has ended. Returns the invitation if it can be served
+    /// now.
     fn complete(
         &self,
         stored: &mut StoredPool,
@@ -238,7 +240,8 @@ impl Inviter {
     }
 }
 
-/// A used invitation serves its newcomer as long as the suggestion waits, and until it expires tells why that has ended.
+/// Returns true if the invitation should still be served. A used one is served while its suggestion is live, and also until it expires, so
+/// that the joining operator can learn why the suggestion ended.
 fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
     let is_alive =
         |entry: &Entry| matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);
@@ -246,7 +249,8 @@ fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
         || pending.suggestion.and_then(|id| stored.pool.entry(id)).is_some_and(is_alive)
 }
 
-/// Suggests the first node that comes, and refuses all others. `None` if the board is busy, or the invitation is gone.
+/// Suggests adding the first node that uses the invitation, and rejects all others. Returns `None` if the suggestion pool is locked, or the
+/// invitation is gone.
 fn admit(
     stored: &mut StoredPool,
     served: &PendingInvitation,

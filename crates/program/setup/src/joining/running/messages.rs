@@ -1,4 +1,4 @@
-//! What a newcomer asks the node that has invited it, and the answers.
+//! The requests that a joining node sends to the inviting node of a running cluster, and the responses.
 
 use cluster::NodePublicKey;
 use net::joining::QueryLimits;
@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::joining::message::Member;
 
-/// The two peers of the subprotocol.
+/// The inviting node's index in the subprotocol. The only other peer is `GUEST`, the joining node.
 pub(super) const INVITER: PeerIndex = PeerIndex(0);
 pub(super) const GUEST: PeerIndex = PeerIndex(1);
 
-/// The bytes of a document in one answer. With the rate of questions, this bounds what a guest takes of a node's uplink.
+/// Maximum document bytes per response. Together with the request rate, this bounds how much of a node's uplink a guest can use.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
 pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 1 << 20 };
 
-/// The subprotocol of the invitation with this key.
+/// Returns the subprotocol name for the invitation whose public key is `guest`.
 pub(super) fn subprotocol_name(guest: &NodePublicKey) -> String {
     format!("invitation/{}", const_hex::encode(&guest.to_bytes()[1..9]))
 }
@@ -29,28 +29,29 @@ pub(super) enum Document {
     Lock,
     /// The signed registrations that have replaced those of the lock.
     Fees,
-    /// Who has got signatures of exits. A node of release 0.4.0 does not answer, so it is asked for only after [`JoinResponse`] names it.
+    /// The record of who has received exit signatures. Release 0.4.0 does not respond to this request, so it is only sent after a
+    /// [`JoinResponse`] says that the record exists.
     ExitRecord,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
-    /// The answer is the bytes from there on. The last part is shorter than [`PART_BYTES`].
+    /// Requests the bytes of `document` from offset `from`. The last part is shorter than [`PART_BYTES`].
     Part { document: Document, from: usize },
-    /// The answer is a [`JoinResponse`]. The first record that comes uses the invitation up.
+    /// Requests to join, and gets a [`JoinResponse`]. The first node record that arrives consumes the invitation.
     Join { member: Member, declines: bool },
 }
 
-/// Where the suggestion of a newcomer stands.
+/// The current state of the suggestion to add the joining operator.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct JoinResponse {
-    /// The suggestion, and then all that was said about it.
+    /// The suggestion, followed by all signed messages about it.
     #[serde(rename = "statements")]
     pub(super) messages: Vec<SignedMessage>,
-    /// Addresses, each with the position of its operator.
+    /// The peers' addresses, as (operator index, address) pairs.
     pub(super) peers: Vec<(u8, String)>,
-    /// Why this node cannot join.
+    /// The reason why the requesting node cannot join, if it was rejected.
     pub(super) refused: Option<String>,
     /// Whether there is a [`Document::ExitRecord`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -1,4 +1,4 @@
-//! The node of a newcomer, from its invitation to the end of the ceremony.
+//! The joining operator's side of joining a running cluster, from the invitation to the end of the ceremony.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -26,16 +26,16 @@ use crate::Error;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
 use crate::joining::{Connection, FAREWELL, Invitation, InvitationError, failed, listed, places, saved};
 
-/// The pause between two questions.
+/// The interval between requests to the inviting node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long the inviting node may be silent before that is shown to the operator.
+/// How long the inviting node may be unresponsive before the operator is warned.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// The longest document that is fetched, which is the longest lock that a node reads.
+/// Maximum size of a fetched document. It equals the size limit of a cluster lock.
 const DOCUMENT_BYTES: usize = 256 << 20;
 
-/// A newcomer's part, with all that it has promised.
+/// The state of an operator who is joining a running cluster. Everything that it has committed to is saved on disk.
 pub struct Newcomer {
     directory: PathBuf,
     key: NodeKey,
@@ -46,16 +46,16 @@ pub struct Newcomer {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Saved {
     invitation: String,
-    /// The suggestion, and then all that was said about it.
+    /// The suggestion to add this node, followed by all signed messages about it.
     #[serde(rename = "statements")]
     messages: Vec<SignedMessage>,
-    /// Addresses, each with the position of its operator.
+    /// The peers' addresses, as (operator index, address) pairs.
     peers: Vec<(u8, String)>,
-    /// Whether this operator has confirmed that suggestion.
+    /// Whether this operator has confirmed the suggestion to add this node.
     is_accepted: bool,
 }
 
-/// A newcomer that has the cluster's lock.
+/// A joining node that has obtained the cluster lock, and can now request admission and wait for the operators' approvals.
 pub struct Admission {
     newcomer: Newcomer,
     call: Call,
@@ -63,7 +63,7 @@ pub struct Admission {
     pool: SuggestionPool,
 }
 
-/// The connection to the inviting node, and what the operator has been told.
+/// The connection to the inviting node, and the last status message that was shown to the operator.
 struct Call {
     host: Host,
     places: String,
@@ -73,10 +73,10 @@ struct Call {
 }
 
 impl Newcomer {
-    /// Goes on with what is in the directory, if there is anything.
+    /// Loads the joining operator's saved state from `directory`. Returns `None` if there is none.
     ///
     /// # Errors
-    /// Its files cannot be read.
+    /// The saved files cannot be read.
     pub fn load(directory: &Path) -> Result<Option<Newcomer>, Error> {
         let Some(saved) = saved::load::<Saved>(&directory.join(names::NEWCOMER))? else { return Ok(None) };
         let invitation =
@@ -89,7 +89,7 @@ impl Newcomer {
         }))
     }
 
-    /// Begins with an invitation, in the place of any earlier one.
+    /// Creates the state for joining with this invitation, replacing any earlier one.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -110,7 +110,7 @@ impl Newcomer {
         &self.invitation
     }
 
-    /// Forgets the invitation. The node's key stays.
+    /// Deletes the saved invitation and progress, but keeps the node's key.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -118,10 +118,11 @@ impl Newcomer {
         saved::remove(&self.directory.join(names::NEWCOMER))
     }
 
-    /// Gets the lock of the invitation. This does not use the invitation up. `report` shows the operator what is waited for.
+    /// Fetches the cluster lock that the invitation refers to, without consuming the invitation. `report` shows the operator what the node
+    /// is waiting for.
     ///
     /// # Errors
-    /// The invitation has expired, the lock is another one or not valid, or the directory cannot be written.
+    /// The invitation has expired, the lock is invalid or does not match the invitation, or the directory cannot be written.
     pub async fn meet(self, connection: &Connection, report: fn(&str)) -> Result<Admission, Error> {
         let (host, _queries) = Host::start_with(self.network(connection)?, LIMITS).await?;
         let Invitation { addresses, relays, params_hash, .. } = &self.invitation;
@@ -135,7 +136,7 @@ impl Newcomer {
         };
         let mut pool = SuggestionPool::of_newcomer(Arc::new(lock), self.key.clone())
             .map_err(|error| failed(error.to_string()))?;
-        // It is kept whatever its age, so that the operator hears why it has ended.
+        // Keep the suggestion regardless of its age, so that the operator learns why it ended.
         pool.set_ceremony(self.saved.messages.first().map(SignedMessage::id));
         for message in &self.saved.messages {
             pool.take(message.clone(), unix_now())
@@ -195,7 +196,8 @@ impl Newcomer {
         self.invitation.valid_for().map(drop).ok_or_else(expired)
     }
 
-    /// Forgets the invitation, unless a ceremony has left a journal, which may hold key shares. Returns what to tell the operator.
+    /// Deletes the saved invitation, unless a ceremony has left a journal, which may hold key shares. Returns the error to show to the
+    /// operator.
     fn end(&self, why: &str) -> Error {
         let forgotten =
             if self.directory.join(names::CEREMONY_JOURNAL).exists() { Ok(()) } else { self.forget() };
@@ -216,7 +218,7 @@ impl Newcomer {
         self.invitation.relays.iter().chain(own).cloned().collect()
     }
 
-    /// It listens on no port, which leaves that to the ceremony.
+    /// Builds the host configuration for talking to the inviting node. It does not listen, so that the port stays free for the ceremony.
     fn network(&self, connection: &Connection) -> Result<HostConfig, Error> {
         let key = self.invitation.key();
         let Invitation { creator: first, addresses, .. } = &self.invitation;
@@ -241,7 +243,7 @@ impl Newcomer {
 }
 
 impl Admission {
-    /// The lock of the running cluster, verified.
+    /// Returns the running cluster's verified lock.
     pub fn lock(&self) -> &Arc<Lock> {
         self.pool.lock()
     }
@@ -251,15 +253,15 @@ impl Admission {
         &self.newcomer.key
     }
 
-    /// The file with the changed registrations that the inviting node knew, verified.
+    /// Returns the path of the file with the verified registration overrides from the inviting node.
     pub fn overrides_file(&self) -> PathBuf {
         self.newcomer.directory.join(names::FEE_OVERRIDES)
     }
 
-    /// The registration of each validator, with those changes.
+    /// Returns each validator's registration, with the overrides applied.
     ///
     /// # Errors
-    /// Their file is damaged.
+    /// The overrides file is corrupt.
     pub fn registrations(&self) -> Result<BTreeMap<GroupKey, ValidatorRegistration>, Error> {
         let mut all = fees::in_lock(self.lock());
         all.extend(
@@ -268,25 +270,25 @@ impl Admission {
         Ok(all)
     }
 
-    /// Who has got signatures of exits, as far as the inviting node has told it.
+    /// Returns the record of who has received exit signatures, as reported by the inviting node.
     ///
     /// # Errors
-    /// Its file is damaged.
+    /// The record's file is corrupt.
     pub fn exit_record(&self) -> Result<ExitRecord, Error> {
         Ok(exit_record::read_file(&self.newcomer.directory.join(names::EXIT_RECORD))?)
     }
 
-    /// Whether this operator has confirmed.
+    /// Returns true if this operator has confirmed the suggestion to add this node.
     pub fn has_confirmed(&self) -> bool {
         self.newcomer.saved.is_accepted
     }
 
-    /// The suggestion of this node, if the inviting node has made it.
+    /// Returns the suggestion to add this node, once the inviting node has created it.
     pub fn suggestion(&self) -> Option<&Entry> {
         self.pool.entries().first().copied()
     }
 
-    /// Notes that this operator confirms the suggestion.
+    /// Records that this operator has confirmed the suggestion.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -295,7 +297,7 @@ impl Admission {
         self.newcomer.save()
     }
 
-    /// Asks the inviting node to withdraw the suggestion, and returns what to tell this operator.
+    /// Requests that the inviting node withdraw the suggestion, and returns the error to show to this operator.
     pub async fn decline(&mut self) -> Error {
         let request = Request::Join { member: self.me.clone(), declines: true };
         let reported =
@@ -306,15 +308,15 @@ impl Admission {
         })
     }
 
-    /// Forgets a change that has ended, and returns what to tell this operator.
+    /// Discards the state of a change that has ended, and returns the error to show to this operator.
     pub fn end(&self, why: &str) -> Error {
         self.newcomer.end(why)
     }
 
-    /// Uses the invitation, and follows the suggestion until its state `is_reached`. It can be cancelled at any time.
+    /// Uses the invitation, and polls the suggestion until `is_reached` accepts its state. The future can be cancelled at any time.
     ///
     /// # Errors
-    /// The suggestion has ended, the inviting node refuses this one or contradicts itself, or the directory cannot be written.
+    /// The suggestion has ended, the inviting node rejects this node or contradicts itself, or the directory cannot be written.
     pub async fn follow(&mut self, is_reached: impl Fn(State) -> bool) -> Result<Entry, Error> {
         loop {
             match self.suggestion().cloned() {
@@ -349,7 +351,7 @@ impl Admission {
                 let join_response: JoinResponse = serde_json::from_slice(&response).map_err(|_| {
                     failed("the inviting node is running a different Phalanx release: all operators must run the same one")
                 })?;
-                // The record belongs to the terms, so it has to be there before the suggestion is.
+                // The exit record is part of what the operator confirms, so it must be stored before the suggestion.
                 if join_response.has_exit_record && self.suggestion().is_none() {
                     self.newcomer.fetch_exit_record(&mut self.call).await?;
                 }
@@ -359,7 +361,7 @@ impl Admission {
         }
     }
 
-    /// Where the other operators of the new lock are, and the relays. A newcomer changes nobody's position.
+    /// Returns the addresses of the other operators in the new lock, and the relays. A joining operator does not change anyone's index.
     pub fn peers(&self, connection: &Connection) -> (Vec<PeerAddress>, Vec<RelaySource>) {
         let Newcomer { invitation, saved, .. } = &self.newcomer;
         let inviter = self.inviter().0;
@@ -431,14 +433,15 @@ impl Admission {
         Ok(())
     }
 
-    /// Says nothing more of the inviting node's silence. During the ceremony, that shows who is missing.
+    /// Stops warning that the inviting node is unresponsive. The ceremony itself shows who is missing.
     pub fn fall_silent(&mut self) {
         self.call.report = |_| {};
     }
 }
 
 impl Call {
-    /// One attempt. If it fails, it takes a pause, and tells the operator of a silence that lasts.
+    /// Sends a request once. On failure it sleeps for the poll interval, and warns the operator if the inviting node has been unresponsive
+    /// for a while.
     async fn request(&mut self, request: &Request) -> Option<Bytes> {
         let why = match self.host.query(INVITER, &to_json(request)).await {
             Ok(response) => {

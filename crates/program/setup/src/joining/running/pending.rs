@@ -1,4 +1,4 @@
-//! The invitation that a running node serves: a file that `phalanx suggest` begins and the node completes.
+//! The invitation file of a running node. `phalanx suggest` creates it, and the node adds its addresses and serves it.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -15,25 +15,25 @@ use crate::Error;
 use crate::joining::invitation::{self, OF_RUNNING_CLUSTER, Secret};
 use crate::joining::saved;
 
-/// A node's invitation to its running cluster. Whoever writes it has the claim of the board.
+/// A node's stored invitation to join its running cluster. A writer must hold the claim (lock) on the suggestion pool.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct PendingInvitation {
     #[serde(with = "const_hex::serde")]
     pub(super) secret: Secret,
-    /// The operator whose place the newcomer takes; `None` adds a place.
+    /// The operator that the joining operator replaces, or `None` to grow the cluster.
     pub replaces: Option<u8>,
-    /// When it expires unless it is used, in Unix seconds.
+    /// When the invitation expires if unused, in Unix seconds.
     pub expires: u32,
     /// How long the suggestion will wait for approvals, in seconds.
     pub lifetime_s: u64,
-    /// This machine's public address, if anyone knows it.
+    /// This machine's public IP address, if known.
     pub public_ip: Option<Ipv4Addr>,
-    /// The text for the newcomer, once the node has put its addresses into it.
+    /// The invitation text for the joining operator, once the node has added its addresses.
     pub line: Option<String>,
-    /// Why the node cannot serve it.
+    /// The reason why the node cannot serve the invitation, if any.
     #[serde(rename = "obstacle")]
     pub blocker: Option<String>,
-    /// The suggestion that the node has made for the newcomer that used it.
+    /// The suggestion that the node created for the operator who used the invitation.
     pub suggestion: Option<Id>,
 }
 
@@ -54,25 +54,26 @@ impl PendingInvitation {
         }
     }
 
-    /// The invitation of this board's node, in whatever state.
+    /// Loads the invitation that is stored with this suggestion pool, whatever its state.
     ///
     /// # Errors
-    /// Its file is damaged.
+    /// The invitation file is corrupt.
     pub fn load(stored: &StoredPool) -> Result<Option<PendingInvitation>, Error> {
         saved::load(&path(stored))
     }
 
-    /// The invitation of this board's node, if it waits for its newcomer. One that is damaged serves nobody.
+    /// Returns the invitation that is stored with this suggestion pool, if it is unused and unexpired. A corrupt file counts as no
+    /// invitation.
     pub fn unused(stored: &StoredPool) -> Option<PendingInvitation> {
         PendingInvitation::load(stored).ok().flatten().filter(PendingInvitation::is_unused)
     }
 
-    /// Whether it waits for its newcomer.
+    /// Returns true if the invitation has neither been used nor expired.
     pub fn is_unused(&self) -> bool {
         self.suggestion.is_none() && unix_now() < u64::from(self.expires)
     }
 
-    /// Stores it in the place of any other.
+    /// Stores the invitation, replacing any earlier one.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -80,7 +81,7 @@ impl PendingInvitation {
         saved::save(&path(stored), self).map(|()| directory::give_to_owner_of_parent(&path(stored)))
     }
 
-    /// Ends the invitation of this board's node.
+    /// Deletes the invitation that is stored with this suggestion pool.
     ///
     /// # Errors
     /// The file cannot be deleted.
@@ -88,7 +89,7 @@ impl PendingInvitation {
         saved::remove(&path(stored))
     }
 
-    /// The change with a made-up newcomer, to check beforehand whether it is possible.
+    /// Returns the cluster change with a placeholder for the joining operator, so that it can be validated in advance.
     pub fn example(&self, inviter: &NodePublicKey) -> Content {
         let record = Enr::new(&self.key(inviter), None, None).to_string();
         self.content(Newcomer { record, addresses: Vec::new() })
@@ -101,7 +102,7 @@ impl PendingInvitation {
         }
     }
 
-    /// The key with which the newcomer connects.
+    /// Returns the key that the joining node connects with.
     pub(super) fn key(&self, inviter: &NodePublicKey) -> NodeKey {
         invitation::key(inviter, OF_RUNNING_CLUSTER, &self.secret)
     }

@@ -1,7 +1,7 @@
-//! Nodes that can be reached let a newcomer through to the node that has invited it (docs/protocol/joining.md).
+//! Lets reachable peers relay a joining node, the *guest*, to the node that invited it (docs/protocol/joining.md).
 //!
-//! The inviting node names them as relays in the invitation, and asks them in a subprotocol to take the invitation's key as a guest. It
-//! asks again and again, so they store nothing, and a restart on either side loses nothing.
+//! The inviting node lists these peers as relays in the invitation, and requests in a subprotocol that they admit the invitation's key. It
+//! repeats the request periodically, so the peers store nothing, and a restart on either side loses nothing.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -20,19 +20,19 @@ use crate::Error;
 
 const SUBPROTOCOL: &str = "guests";
 
-/// A question is the guest's compressed public key, and the answer is one byte.
+/// A request is the guest's compressed public key, and the response is one byte.
 const LIMITS: QueryLimits = QueryLimits { query_bytes: 33, response_bytes: 1 };
 const ADMITTED: &[u8] = &[1];
 
-/// How long a guest stays admitted, how often the inviting node asks, and how long it waits for an answer.
+/// How long a guest stays admitted after the last request. The inviting node renews the request every `QUERY_INTERVAL`.
 const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How soon a peer may name another guest. A former guest keeps its place for a moment, and places are few.
+/// Minimum time before a peer may replace its guest. The previous guest keeps its slot for a moment, and slots are scarce.
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 
-/// The most nodes that an invitation names. Each makes it longer.
+/// Maximum number of peers that an invitation lists as relays. Each makes the invitation longer.
 const MAX_RENDEZVOUS_POINTS: usize = 2;
 
 /// The configuration of a host in a subprotocol of the running node.
@@ -57,7 +57,7 @@ pub(super) fn in_subprotocol(
     }
 }
 
-/// A node's part in the subprotocol.
+/// A node's end of the guest subprotocol. It admits its peers' guests, and requests that peers admit its own.
 pub(super) struct Rendezvous {
     host: Host,
     carrier: Carrier,
@@ -65,7 +65,7 @@ pub(super) struct Rendezvous {
     operators: Vec<(PeerIndex, NodePublicKey)>,
 }
 
-/// The guest of one peer. It may connect while its subprotocol is open.
+/// A joining node that one peer has invited. It may connect while its subprotocol is open.
 struct Guest {
     key: NodePublicKey,
     _subprotocol: Host,
@@ -85,7 +85,7 @@ impl Rendezvous {
         Ok((Rendezvous { host, carrier: carrier.clone(), key: key.clone(), operators }, queries))
     }
 
-    /// Admits one guest for each peer that asks.
+    /// Serves admission requests, and admits at most one guest per peer.
     pub(super) async fn serve(&self, mut queries: mpsc::Receiver<Query>) -> Infallible {
         let mut guests = BTreeMap::<PeerIndex, Guest>::new();
         loop {
@@ -114,7 +114,7 @@ impl Rendezvous {
             Some(guest) if guest.since.elapsed() < BETWEEN_GUESTS => return None,
             _ => drop(guests.remove(&query.from)),
         }
-        // Nothing reads the guest's questions, so it can only be relayed.
+        // Nothing reads the guest's requests, so it can only be relayed.
         let subprotocol = in_subprotocol(
             &self.carrier,
             &self.key,
@@ -126,7 +126,8 @@ impl Rendezvous {
         Some(())
     }
 
-    /// The nodes that admit the guest, as relays for its invitation. A private address is named only if the guest has no other way.
+    /// Returns the peers that agree to admit the guest, as relays for its invitation. Private addresses are only included if the guest has
+    /// no other route.
     pub(super) async fn find(
         &self,
         guest: &NodePublicKey,
@@ -152,7 +153,7 @@ impl Rendezvous {
             .collect()
     }
 
-    /// Keeps the guest admitted at the nodes among these relays.
+    /// Keeps renewing the guest's admission with each of `relays` that is a cluster peer.
     pub(super) async fn hold_open(&self, guest: &NodePublicKey, relays: &[RelaySource]) -> Infallible {
         loop {
             let named =
@@ -162,7 +163,8 @@ impl Rendezvous {
         }
     }
 
-    /// Earlier releases and Charon do not have the subprotocol, which counts as a refusal.
+    /// Requests that `peer` admit the guest, and returns true if it does. Earlier releases and Charon do not have the subprotocol, which
+    /// counts as a rejection.
     async fn request(&self, peer: PeerIndex, guest: &NodePublicKey) -> bool {
         matches!(timeout(TIMEOUT, self.host.query(peer, &guest.to_bytes())).await, Ok(Ok(response)) if response == ADMITTED)
     }
