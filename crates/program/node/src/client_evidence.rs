@@ -1,4 +1,5 @@
-//! What a validator client has sent, and the rules that find gaps in it. The node cannot ask a client anything.
+//! Records what the validator client has sent, and detects missing or mismatched proposer settings. The node cannot query a validator
+//! client, so its requests are the only evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -8,28 +9,29 @@ use cluster::builders::{Builder, DATA_MAX};
 use diagnosis::gloas::Gap;
 use eth::{Address, Slot};
 
-/// For how many epochs a setting counts. Clients repeat their settings in each epoch, and may stop that at the fork.
+/// The number of epochs for which a received setting stays valid. Clients resend their settings every epoch, but may stop at the Gloas
+/// fork.
 const SETTING_EPOCHS: u64 = 4;
 
-/// The most builders whose requests are noted for one slot.
+/// The maximum number of builder requests recorded per slot.
 const REQUESTS_MAX: usize = 64;
 
-/// The kind of request that has shown a setting.
+/// The kind of validator client request that a setting came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Preparation,
     Registration,
 }
 
-/// What a validator asks of its blocks.
+/// A validator's block proposal settings: its fee recipient and gas limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) fee_recipient: Address,
-    /// Only proposer preferences show it.
+    /// The gas limit, which is only known from proposer preferences.
     pub(crate) gas_limit: Option<u64>,
 }
 
-/// A validator's setting in the client, and in the cluster at the same moment.
+/// A validator's settings as sent by the validator client, paired with the cluster's settings at that moment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Comparison {
     pub(crate) key: GroupKey,
@@ -37,30 +39,31 @@ pub(crate) struct Comparison {
     pub(crate) wanted: Setting,
 }
 
-/// What the client has signed for one slot.
+/// The proposer preferences and builder requests that the validator client has signed for one slot.
 #[derive(Debug, Default)]
 struct Signed {
     preferences: Option<Comparison>,
-    /// The data of the requests to builders.
+    /// The `data` field of each builder request that the client has signed.
     builders: BTreeSet<Vec<u8>>,
 }
 
-/// The caller limits the validators to the cluster's, and the slots to those of the next epochs.
+/// The proposer settings and Gloas messages that the validator client has sent, kept to detect misconfiguration. The caller must only pass
+/// in the cluster's validators and slots in the next few epochs.
 #[derive(Debug, Default)]
 pub(crate) struct ClientEvidence {
     /// Whether a client has sent a setting for any validator that it has to sign for.
     pub(crate) has_sent_settings: bool,
-    /// The latest settings that differ from the cluster's, with the slot in which they came.
+    /// The latest client settings that differ from the cluster's, with the slot in which they arrived.
     differing: BTreeMap<(GroupKey, Source), (Slot, Comparison)>,
-    /// The kinds whose latest request could not be read, with its slot.
+    /// The request kinds whose latest request could not be parsed, with the slot of that request.
     unreadable: BTreeMap<Source, Slot>,
-    /// The proposals under Gloas that are not judged yet.
+    /// The proposer for each Gloas proposal that has not been assessed yet.
     proposers: BTreeMap<Slot, GroupKey>,
     signed: BTreeMap<Slot, Signed>,
 }
 
 impl ClientEvidence {
-    /// Takes the settings of one request, or `None` if it could not be read.
+    /// Records the settings from one validator client request. `settings` is `None` if the request could not be parsed.
     pub(crate) fn note_settings(&mut self, source: Source, settings: Option<Vec<Comparison>>, now: Slot) {
         let Some(settings) = settings else {
             self.unreadable.insert(source, now);
@@ -89,15 +92,15 @@ impl ClientEvidence {
         }
     }
 
-    /// Replaces the proposals of these slots, which a reorganisation may have moved.
+    /// Sets the expected proposers for these slots, replacing earlier entries because a reorg may have changed them.
     pub(crate) fn expect(&mut self, slots: Range<Slot>, proposers: impl Iterator<Item = (Slot, GroupKey)>) {
         self.proposers.retain(|slot, _| !slots.contains(slot));
         self.proposers.extend(proposers.filter(|(slot, _)| slots.contains(slot)));
     }
 
-    /// Judges the proposals before `now`, and returns the gaps of the latest one that shows anything.
+    /// Assesses and removes the proposals before `now`. Returns the slot and problems of the latest one for which there is evidence.
     ///
-    /// What is missing counts only if the client `had_to_send` it to this process.
+    /// A missing message is only a problem if the client `had_to_send` it to this process.
     pub(crate) fn close_proposals(
         &mut self,
         now: Slot,
@@ -132,7 +135,7 @@ impl ClientEvidence {
     }
 }
 
-/// Names the first fee recipient and the first gas limit that differ.
+/// Reports the first mismatched fee recipient and the first mismatched gas limit, if any.
 fn differences<'a>(comparisons: impl Iterator<Item = &'a Comparison>) -> Vec<Gap> {
     let mut fee_recipient = None;
     let mut gas_limit = None;

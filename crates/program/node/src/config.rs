@@ -13,102 +13,105 @@ use store::cluster_files::MembershipConfig;
 use telemetry::logging::Counters;
 use url::Url;
 
-/// What an operator configures. Error messages name the flags of the command line.
+/// The operator's configuration of a node. Error messages refer to the corresponding command-line flags.
 ///
-/// It has no `Debug`, because addresses and headers of beacon nodes may contain secrets.
+/// Does not implement `Debug`, because beacon node URLs and headers may contain secrets.
 #[derive(Clone)]
 pub struct Config {
     /// The node's directory, with the cluster lock and the slashing ledger.
     pub data: DataDirectory,
-    /// The node's secp256k1 key.
+    /// The file that holds the node's secp256k1 identity key.
     pub private_key_file: PathBuf,
     /// Beacon nodes, in order of preference.
     pub beacon_node_endpoints: Vec<Url>,
-    /// Beacon nodes for when those fail. They are not believed about the chain's constants and forks.
+    /// Beacon nodes to use when the main ones fail. They are not trusted for the chain's constants and fork schedule.
     pub fallback_beacon_node_endpoints: Vec<Url>,
-    /// Beacon nodes with a rate limit, for when no other one is healthy. They are believed no more than fallbacks.
+    /// Rate-limited beacon nodes, used when no other one is healthy. Like fallbacks, they are not trusted for the chain's constants and
+    /// fork schedule.
     pub spare_beacon_node_endpoints: Vec<Url>,
-    /// How many beacon nodes must have an attestation's source and target, also while others are down.
+    /// How many beacon nodes must agree on an attestation's source and target, even while others are down.
     pub beacon_node_quorum: Option<u8>,
-    /// Whether two different consensus clients and two different execution clients must have them, here or at peers.
+    /// Whether two different consensus clients and two different execution clients, on this node or its peers, must agree on an
+    /// attestation's source and target.
     pub two_client_rule: bool,
-    /// The clients that the operator has named, in the order of [`Config::all_beacon_node_endpoints`]. The list may be shorter.
+    /// The clients behind each beacon node as declared by the operator, in the order of [`Config::all_beacon_node_endpoints`]. May have
+    /// fewer entries than there are endpoints.
     pub beacon_node_clients: Vec<Clients>,
-    /// Headers for beacon nodes.
+    /// Extra HTTP headers to send with beacon node requests.
     pub beacon_node_headers: Vec<(String, String)>,
-    /// Longest wait for one beacon node's answer. Without one, the node waits until the answer is useless.
+    /// The timeout for a request to one beacon node. If `None`, the node waits until the response is no longer useful.
     pub beacon_node_timeout: Option<Duration>,
-    /// The same for a submission other than a block.
+    /// The timeout for submitting anything other than a block to a beacon node. If `None`, the node waits until the submission is no longer
+    /// useful.
     pub beacon_node_submit_timeout: Option<Duration>,
-    /// The file with registrations that replace those in the lock.
+    /// The file of validator registrations that override those in the cluster lock.
     pub overrides_file: PathBuf,
     /// The directory of this node's keystores, if the node signs with its own key shares.
     pub validator_keys_dir: Option<PathBuf>,
     /// The passphrase of keystores that have no password file.
     pub validator_keys_passphrase: Option<custody::Passphrase>,
-    /// Remote signers that have this node's key shares, or a part of them.
+    /// Remote signers that hold some or all of this node's key shares.
     pub remote_signers: Vec<RemoteSignerConfig>,
-    /// For how many epochs the node watches, at its first start, whether another client attests with keys that were split; 0:
-    /// not at all.
+    /// The length in epochs of the doppelganger check, which watches for another client attesting with split keys on the node's first
+    /// start. 0 disables the check.
     pub doppelganger_epochs: u64,
-    /// The address of the validator API; `None`: it does not listen.
+    /// The listen address of the validator API, or `None` to disable it.
     pub validator_api_address: Option<SocketAddr>,
-    /// The TLS files of the validator API; `None`: plain HTTP.
+    /// The TLS files for the validator API, or `None` for plain HTTP.
     pub validator_api_tls: Option<TlsFiles>,
     /// The validator client's proposer config, if it is not at the default path.
     pub proposer_config_file: Option<PathBuf>,
-    /// Whether the validator client signs only full blocks, so that no node of the cluster may blind its own.
+    /// Whether the validator client signs only full blocks. If so, no node in the cluster may blind its locally built blocks.
     pub full_blocks: bool,
-    /// The address of metrics and health.
+    /// The listen address for the metrics and health endpoints.
     pub monitoring_address: SocketAddr,
-    /// Who is told of trouble.
+    /// Where to send alerts.
     pub alerts: telemetry::alerts::Config,
-    /// The addresses to listen on for peers; empty: outgoing connections only.
+    /// The TCP listen addresses for peers. If empty, the node only makes outgoing connections.
     pub p2p_tcp_addresses: Vec<SocketAddr>,
-    /// The addresses under which peers reach this node, where they differ.
+    /// The external addresses at which peers reach this node, if they differ from the listen addresses.
     pub p2p_external: Vec<String>,
     /// The addresses to listen on for peers over QUIC.
     pub p2p_udp_addresses: Vec<SocketAddr>,
-    /// Whether to ask the router to pass the port for peers on to this machine.
+    /// Whether to request that the router forward the P2P port to this machine.
     pub p2p_port_mapping: bool,
-    /// P2P relays through which peers meet that cannot connect directly.
+    /// P2P relays for peers that cannot connect directly.
     pub p2p_relays: Vec<RelaySource>,
-    /// Addresses of peers that replace those in the lock.
+    /// Peer addresses that override those in the cluster lock.
     pub p2p_peers: Vec<PeerAddress>,
-    /// Whether to accept blocks from builders. Without a setting, the node follows its peers.
+    /// Whether to accept blocks from builders. If `None`, the node follows its peers' setting.
     pub builder_api: Option<bool>,
     /// The weight of a builder's bid relative to the beacon node's own block, in percent, if the operator has chosen one.
     pub builder_boost_factor: Option<u64>,
-    /// The builders that this operator's settings name, beside the cluster's list.
+    /// The builders from this operator's own settings, in addition to the cluster's builder list.
     pub own_builders: Vec<cluster::builders::Builder>,
-    /// The least that a builder's bid has to pay from Gloas on, Gwei.
+    /// The minimum builder bid in Gwei, from Gloas onwards.
     pub builder_min_bid: u64,
-    /// The graffiti of blocks: one for all validators, or one for each in the lock's order, comma separated.
+    /// The block graffiti: either one value for all validators, or a comma-separated list with one per validator in lock order.
     pub graffiti: Option<String>,
-    /// What gets the keystores that it lacks, and those of a change before the switch.
+    /// The keymanager API into which the node imports any missing keystores, and the new keystores before a key rotation.
     pub switch_keymanager: Option<SwitchKeyManager>,
-    /// An execution node, which tells what blocks have paid. Its version is shown in the metrics.
+    /// An execution node, used to check what blocks have paid. Its version is shown in the metrics.
     pub execution_node: Option<Url>,
-    /// How many minutes of inputs are recorded; 0: none.
+    /// How many minutes of engine inputs to record for replay. 0 disables recording.
     pub record_minutes: u64,
-    /// What the beacon nodes are asked beside the duties.
+    /// Which beacon node requests to make beyond those that duties need.
     pub optional_requests: OptionalRequests,
-    /// This node's name among its peers.
+    /// The nickname that this node's peers see.
     pub nickname: String,
-    /// The name of the node's directory, if that is in a fleet.
+    /// The name of the node's directory, if it belongs to a fleet (`phalanx fleet`).
     pub fleet_cluster: Option<String>,
-    /// What this node calls all nodes, in the lock's order; empty: names that follow from their keys.
+    /// The names that this node uses for the cluster's nodes, in lock order. If empty, names are derived from the node keys.
     pub peer_names: Vec<String>,
-    /// Whether a ledger may begin because Charon ran in the directory until now.
+    /// Whether the directory was used by Charon until now, which allows the node to create a new ledger.
     pub is_after_charon: bool,
-    /// Whether the operator confirms that the ledger is the latest one.
+    /// Whether the operator has confirmed that the ledger is the latest one, so that the node may sign without checking with its peers.
     pub trusts_ledger: bool,
-    /// Whether the network code runs in a confined process where that is possible.
+    /// Whether to run the network code in a sandboxed process, where the system supports it.
     pub confines: bool,
-    /// Whether the node refuses to start where that is not possible.
+    /// Whether the node refuses to start if the sandbox is unavailable.
     pub requires_confinement: bool,
-    /// Whether the wallets' signatures in the lock were verified already, with an execution node or for a custom
-    /// network.
+    /// Whether the wallet signatures in the cluster lock were already verified, with an execution node or for a custom network.
     pub wallets_verified: bool,
     /// Start even if the lock's hashes and signatures do not verify.
     pub no_verify: bool,
@@ -118,32 +121,32 @@ pub struct Config {
     pub git_hash: String,
     /// Counts of logged warnings and errors, for the metrics.
     pub log_counters: Counters,
-    /// Why lines of the operator's settings are unknown or invalid. The status shows that.
+    /// One message for each unknown or invalid line in the operator's settings. Shown in the status.
     pub ignored_settings: Vec<String>,
 }
 
-/// How much a node asks its beacon nodes of what no duty needs: earnings, the chain's queues, and what blocks include.
+/// Controls the beacon node requests that no duty needs: those for earnings, the chain's queues and inclusion checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionalRequests {
-    /// Nothing.
+    /// Make no optional requests.
     Off,
-    /// What needs no old state, while the answers are quick.
+    /// Make only requests that need no historical state, and only while responses are fast.
     Recent,
-    /// Also what needs an old state, and also if an answer takes a slot.
+    /// Also make requests that need historical state, even if a response takes a whole slot.
     All,
 }
 
 /// The keymanager API of a validator client or a remote signer. It has no `Debug`, because the address may hold a password.
 #[derive(Clone)]
 pub struct SwitchKeyManager {
-    /// Its address.
+    /// The URL of the keymanager API.
     pub address: Url,
-    /// The file with its bearer token, if it asks for one.
+    /// The file with the API's bearer token, if it requires one.
     pub token_file: Option<PathBuf>,
 }
 
 impl Config {
-    /// Whether the node accepts blocks from builders, by its setting or else by what it has stored of its peers' settings.
+    /// Returns true if the node accepts blocks from builders, according to its own setting or else the one that it learned from its peers.
     pub fn takes_builders(&self) -> bool {
         self.builder_api.unwrap_or_else(|| store::builders::read_learned_setting(&self.data))
     }
@@ -160,12 +163,12 @@ impl Config {
             && self.remote_signers.is_empty()
     }
 
-    /// The main beacon nodes, then the fallbacks, then the spares.
+    /// Returns all beacon node URLs: the main ones, then the fallbacks, then the spares.
     pub fn all_beacon_node_endpoints(&self) -> Vec<Url> {
         self.beacon_nodes_by_role().into_iter().flat_map(|(_, urls)| urls).cloned().collect()
     }
 
-    /// The roles of these beacon nodes, and what the operator demands of them.
+    /// Returns each beacon node's role, along with the operator's quorum and two-client requirements.
     pub fn beacon_rules(&self) -> BeaconRules {
         let roles = self.beacon_nodes_by_role().into_iter().flat_map(|(role, urls)| vec![role; urls.len()]);
         BeaconRules {
@@ -183,12 +186,12 @@ impl Config {
         ]
     }
 
-    /// The files that a change of the cluster replaces.
+    /// Returns the paths of the files that a cluster change replaces.
     pub fn replaced_paths(&self) -> store::lock_rotation::NodePaths {
         store::lock_rotation::NodePaths::new(&self.data, self.validator_keys_dir.as_deref())
     }
 
-    /// What is needed to read the lock and the key.
+    /// Returns the settings needed to load the cluster lock and the node's identity key.
     pub fn membership(&self) -> MembershipConfig {
         MembershipConfig {
             private_key_file: self.private_key_file.clone(),

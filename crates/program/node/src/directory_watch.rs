@@ -1,27 +1,28 @@
-//! Tells the node's tasks when its files may have changed, so that they need not reread them every second.
+//! Notifies the node's tasks when its files may have changed, so that they need not reread them every second.
 //!
-//! The operator's commands only write files. Creating or replacing a file changes its directory's modification time, so every command of
-//! every release wakes the node. A file that is edited in place is found by the fallback.
+//! The operator's commands only write files. Creating or replacing a file changes its directory's modification time, so any command from
+//! any release wakes the node. A file edited in place is picked up by a periodic fallback read.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
-/// Together with the half-second tick of the readers, a command takes effect within a second.
+/// How often the directories' modification times are polled. Together with the readers' half-second tick, this makes a command take effect
+/// within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// One reader's view of the watched directories. Each clone sees each change.
 #[derive(Clone)]
 pub(crate) struct DirectoryWatch {
     changes: Arc<AtomicU64>,
-    /// The number of changes at this reader's last read, and when that was.
+    /// The change counter's value at this reader's last read, and the time of that read.
     seen: Option<(u64, Instant)>,
     fallback: Duration,
 }
 
 impl DirectoryWatch {
-    /// Watches until the last clone is dropped. The directories need not exist yet.
+    /// Starts watching the directories, until the last clone is dropped. They need not exist yet.
     pub(crate) fn start(directories: Vec<PathBuf>, fallback: Duration) -> DirectoryWatch {
         let changes = Arc::default();
         let counter = Arc::downgrade(&changes);
@@ -32,7 +33,8 @@ impl DirectoryWatch {
         DirectoryWatch { changes, seen: None, fallback: if is_watching { fallback } else { Duration::ZERO } }
     }
 
-    /// Whether the caller should read its files now: something has changed since its last read, or the fallback is due.
+    /// Returns true if the caller should reread its files, because something has changed or the fallback interval has elapsed since its
+    /// last read.
     pub(crate) fn should_read(&mut self) -> bool {
         let changes = self.changes.load(Ordering::SeqCst);
         let is_current = self.seen.is_some_and(|(seen, at)| seen == changes && at.elapsed() < self.fallback);
@@ -61,7 +63,8 @@ struct Stamps {
 }
 
 impl Stamps {
-    /// Modification times are coarse, so a second write right after a look may leave the same time. Each change therefore counts twice.
+    /// Returns true if a directory's modification time changed in this poll or the previous one. Each change is reported twice because
+    /// modification times are coarse, so a second write right after a poll may leave the time unchanged.
     fn may_have_changed(&mut self) -> bool {
         let modified = |path: &PathBuf| path.metadata().and_then(|metadata| metadata.modified()).ok();
         let times: Vec<_> = self.directories.iter().map(modified).collect();

@@ -1,4 +1,4 @@
-//! Collects what the validators earn, epoch by epoch, into the history beside the ledger. Nothing that fails here stops the node.
+//! Collects the validators' earnings for each epoch into a history file next to the ledger. No failure here stops the node.
 
 mod block_log;
 mod execution;
@@ -28,42 +28,43 @@ use crate::Config;
 use crate::chain::ChainClient;
 use crate::chain::pace::{Effort, Pace};
 
-/// How many epochs back a reorganisation is noticed, and a gap is filled if the operator allows requests for old states.
+/// How many epochs back the collector detects reorgs, and backfills gaps if the operator allows requests for historical states.
 const CATCH_UP_EPOCHS: u64 = 16;
 
-/// How often an epoch is tried, with each beacon node in turn.
+/// The maximum number of attempts to collect an epoch, rotating through the beacon nodes.
 const TRIES: usize = 3;
 
 const NO_VALIDATOR: &str = "No earnings until a validator is active.";
 const TOO_EARLY: &str = "The first earnings will appear shortly after the current epoch ends.";
 const NO_SOURCE: &str = "Earnings tracking is paused because no beacon node is healthy and synced. Spare beacon nodes are never used for this.";
 
-/// An epoch that is not complete yet.
+/// An epoch whose earnings are not fully collected yet, with its retry state.
 #[derive(Default)]
 struct Unfinished {
     payments: Payments,
     tries: usize,
-    /// The next try waits until this slot.
+    /// The earliest slot for the next attempt.
     not_before: Slot,
-    /// An earlier run has stored a part of it, which may be more than beacon nodes still tell. Only the whole replaces that.
+    /// True if an earlier run stored part of this epoch. That may be more than the beacon nodes can still serve, so only a complete result
+    /// replaces it.
     is_inherited: bool,
 }
 
-/// The collector of one node.
+/// The task that fetches the validators' rewards from the beacon nodes and stores them in the earnings history.
 pub(crate) struct Collector {
     chain: ChainClient,
     file: HistoryFile,
-    /// The names of the operators, which have the nicknames that they have told by now.
+    /// Returns the operators' display names, including any nicknames received so far.
     names: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
-    /// How many of them make a signature.
+    /// The number of operators needed to produce a signature.
     threshold: usize,
     pace: Pace,
     progress: Progress,
     unfinished: BTreeMap<Epoch, Unfinished>,
     committee: SyncCommittee,
-    /// The latest epoch that is complete, and the position of the beacon node that has completed it.
+    /// The latest fully collected epoch, and the index of the beacon node that completed it.
     proven: Option<(Epoch, usize)>,
-    /// Why the latest epoch is not known completely.
+    /// A status note that explains why the latest epoch is incomplete.
     note: Option<String>,
 }
 
@@ -107,7 +108,7 @@ impl Collector {
         }
     }
 
-    /// The check of the fees of the same validators, which uses the same file.
+    /// Creates the task that checks the fee payments of the cluster's blocks. It shares this collector's history file.
     pub(crate) fn fee_check(&self, execution_node: Option<url::Url>) -> FeeCheck {
         let chain = self.chain.clone();
         let file = self.file.clone();
@@ -115,7 +116,7 @@ impl Collector {
         FeeCheck { chain, file, names, execution_node: execution_node.map(https::execution::Rpc) }
     }
 
-    /// What stores the steps of the same validators' blocks.
+    /// Creates the task that stores the timings of the cluster's block proposals in this collector's history file.
     pub(crate) fn block_log(&self) -> BlockLog {
         BlockLog { chain: self.chain.clone(), file: self.file.clone(), names: Arc::clone(&self.names) }
     }
@@ -124,7 +125,8 @@ impl Collector {
         self.file.path().to_owned()
     }
 
-    /// Never returns.
+    /// Collects earnings, and never returns. A corrupt history file is replaced once. After any other file error, the collector waits one
+    /// epoch and retries.
     pub(crate) async fn run(mut self) {
         let mut logged = None;
         let mut has_begun_anew = false;
@@ -162,7 +164,7 @@ impl Collector {
         }
     }
 
-    /// Returns only when the file fails.
+    /// Runs the collection loop. Returns only on a history file error.
     async fn collect(&mut self) -> Result<std::convert::Infallible, FileError> {
         self.on_disk(HistoryFile::prepare).await?;
         self.add_signatures().await?;
@@ -207,7 +209,8 @@ impl Collector {
             .collect()
     }
 
-    /// The newest epoch that has ended and is still worth a try. Beacon nodes lose old states first.
+    /// Returns the newest finished epoch that is due for a collection attempt. Newest comes first because beacon nodes drop old states
+    /// first.
     fn wanted(&self, slot: Slot) -> Option<Epoch> {
         let now = self.chain.config.spec.epoch_of(slot).0;
         let epochs = (self.progress.first?.0.max(now.saturating_sub(CATCH_UP_EPOCHS))..now).rev();
@@ -219,7 +222,7 @@ impl Collector {
         )
     }
 
-    /// The beacon node for a try with this number, and the slot of its head.
+    /// Picks the beacon node for attempt number `tries`, and returns it with its head slot.
     async fn source(&mut self, tries: usize) -> Option<(RewardSource, Slot)> {
         let mut sources = self.chain.config.client.reward_sources();
         sources.sort_by_key(|source| self.proven.is_none_or(|(_, position)| position != source.position()));
@@ -228,7 +231,7 @@ impl Collector {
         Some((source, head.slot))
     }
 
-    /// Asks for what is missing of an epoch, and stores what is known then. Returns whether there is something new to show.
+    /// Fetches an epoch's missing rewards, and stores what is known so far. Returns true if the status needs updating.
     async fn try_epoch(&mut self, epoch: Epoch, validators: &Validators) -> Result<bool, FileError> {
         let config = Arc::clone(&self.chain.config);
         let spec = &config.spec;
@@ -278,7 +281,7 @@ impl Collector {
         Ok(true)
     }
 
-    /// Says why an epoch is a gap. The log is told once, until an epoch is complete again.
+    /// Records why an epoch is missing from the history. Logs this at INFO only once, until an epoch completes again.
     fn explain(&mut self, epoch: Epoch, unreported: Option<Unreported>, is_notable: bool) {
         let error = unreported.map_or("the response is missing some validators".to_owned(), |unreported| {
             unreported.to_string()
@@ -293,7 +296,7 @@ impl Collector {
         }
     }
 
-    /// Takes back the epochs that a reorganisation has changed, so that they are collected anew, and settles those that are final.
+    /// Discards the epochs that a reorg has changed, so that they are collected again, and marks finalized epochs as settled.
     async fn review(&mut self, now: Epoch) -> Result<(), FileError> {
         let config = Arc::clone(&self.chain.config);
         let open = self.on_disk(move |file| file.progress(now)).await?.open;
@@ -330,7 +333,7 @@ impl Collector {
         self.on_disk(move |file| file.add_signatures(&names, &signatures)).await
     }
 
-    /// Reads the file again, for the next steps and for the operator.
+    /// Rereads the history file, and updates the collection progress and the earnings summary in the status.
     async fn show(&mut self) -> Result<(), FileError> {
         let spec = &self.chain.config.spec;
         let slot = self.chain.current_slot();

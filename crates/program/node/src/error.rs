@@ -12,56 +12,56 @@ pub enum Error {
     Tls(#[from] beacon::server::TlsError),
     /// A flag has an invalid value.
     Setting {
-        /// The flag.
+        /// The name of the command-line flag.
         flag: &'static str,
-        /// What is wrong.
+        /// Why the value is invalid.
         why: Explanation,
     },
-    /// No beacon node follows the chain whose constants are stored.
+    /// No beacon node is on the chain that matches the stored chain constants.
     OtherChain {
-        /// How each beacon node differs.
+        /// How each beacon node's chain differs from the stored one.
         cause: beacon::Error,
-        /// The file of the constants.
+        /// The file that stores the chain constants.
         path: PathBuf,
     },
     /// A request to the beacon nodes failed.
     Beacon(#[from] beacon::Error),
-    /// The node would have no signatures of its key shares.
+    /// Nothing could sign for this node: the validator API is disabled, and there are no keystores or remote signers.
     NothingSigns,
-    /// A part of the node has ended although the node was to go on.
+    /// One of the node's components exited unexpectedly.
     PartEnded {
-        /// The part, in words.
+        /// A human-readable name for the component.
         part: &'static str,
     },
-    /// The node has shut down in order and must be restarted.
+    /// The node shut down cleanly and must be restarted.
     RestartNeeded {
-        /// What has changed.
+        /// The change that requires the restart.
         reason: crate::restart::RestartReason,
     },
-    /// The operator has left the cluster of the node's lock.
+    /// The operator has left this cluster.
     Left,
-    /// The network between the nodes cannot start.
+    /// P2P networking failed to start.
     Network(#[from] net::Error),
     /// An address cannot be bound.
     Listen(#[from] net::peers::ListenError),
-    /// A flag about peers has an invalid value.
+    /// A peer-related flag has an invalid value.
     Peers(#[from] net::peers::SettingError),
     /// A keystore or a remote signer cannot be used.
     Signer(#[from] custody::Error),
     /// A file of the data directory cannot be used.
     Store(#[from] store::Error),
-    /// An error of the keeper in the node, or the reverse.
+    /// An error that the keeper reported to the node, or the node to the keeper.
     Reported(Failure),
     /// The keeper cannot start the confined process of the node.
     Confinement(std::io::Error),
-    /// The system lacks the means to confine a node that must not run open.
+    /// The node must run in the sandbox, but the system does not support it.
     MustBeConfined {
-        /// What the system lacks.
+        /// Why the sandbox is unavailable.
         why: String,
-        /// Whether a setting demands confinement. Otherwise the node has run confined before.
+        /// True if a setting requires the sandbox. False if it is required because the node ran sandboxed before.
         is_required: bool,
     },
-    /// That process has ended without a word.
+    /// The node's sandboxed process exited without reporting a result.
     ProcessEnded(String),
 }
 
@@ -117,14 +117,14 @@ impl Explain for Error {
     }
 }
 
-/// A failure is the error itself, and not its source.
+/// Implemented manually because `#[from]` would make the `Failure` the error's source, when it is the error itself.
 impl From<Failure> for Error {
     fn from(failure: Failure) -> Error {
         Error::Reported(failure)
     }
 }
 
-/// An error as it crosses between a node and its keeper.
+/// A serializable error, passed between a node and its keeper.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, thiserror::Error)]
 #[error("{}", as_text(&explanation.to_string()))]
 pub struct Failure {
@@ -151,7 +151,7 @@ impl Failure {
     }
 }
 
-/// Escapes the control characters in the words of a confined node, except for line ends, tabs and colours.
+/// Escapes control characters in text from a sandboxed node, except for newlines, tabs and colour codes.
 pub(crate) fn as_text(words: &str) -> String {
     let is_colour = |rest: &str| {
         rest.strip_prefix("\x1b[").is_some_and(|codes| {
@@ -170,8 +170,8 @@ pub(crate) fn as_text(words: &str) -> String {
 }
 
 impl Error {
-    /// Whether only the operator can mend it, so that a service manager should not start the node again. A file, a port or a beacon
-    /// node may come right without that.
+    /// Returns true if only the operator can fix this error, so a service manager should not restart the node. Problems with a file, a port
+    /// or a beacon node may resolve on their own.
     pub fn is_final(&self) -> bool {
         use beacon::Error::{BadEndpoint, BadHeader, NoEndpoint};
         match self {

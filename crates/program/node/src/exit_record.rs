@@ -1,4 +1,4 @@
-//! Records the signatures of exits that leave the node. A failure of the record never holds an exit up.
+//! Records the exit signatures that leave the node. A failure to record one never delays the exit.
 
 use duty::{PartialSet, Signed};
 use reconfiguration::exit_record::{ExitRecord, Holder};

@@ -1,14 +1,14 @@
-//! Fee recipients and gas limits while the node runs (docs/protocol/registrations.md).
+//! Manages fee recipients and gas limits while the node runs (docs/protocol/registrations.md).
 //!
-//! | module | does |
+//! | module | purpose |
 //! |---|---|
-//! | this one | takes changes from the operator's file and from peers, and passes them to the engine and all peers |
-//! | `state` | knows which fee recipients are valid |
+//! | this one | accepts changes from the operator's file and from peers, and passes them to the engine and all peers |
+//! | `state` | tracks which fee recipients are valid |
 //! | `beacon_nodes` | sends fee recipients and builder registrations to the beacon nodes, with their regular requests |
 //! | `proposer_preferences` | chooses, checks and publishes proposer preferences (Gloas) |
 //!
-//! **Never here:** the format of a file, or the verification of its signatures. Commands need those without a running node, so
-//! they belong in `store::fees`.
+//! **Never here:** file formats, or the verification of a file's signatures. Commands need those without a running node, so they belong in
+//! `store::fees`.
 
 mod beacon_nodes;
 mod proposer_preferences;
@@ -32,16 +32,16 @@ use tokio::time::Instant;
 
 use crate::status::Status;
 
-/// How often the node looks whether the file has changed.
+/// How often the node checks the registration overrides file for changes.
 const FILE_CHECK: Duration = Duration::from_secs(2);
 
-/// How long registrations wait for a peer. It gets them again when it connects.
+/// The timeout for sending registrations to a peer. The peer gets them again when it connects.
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Messages of one peer that may wait: those of 100,000 validators.
+/// The capacity of each peer's message queue, enough for the registrations of 100,000 validators.
 const WAITING: usize = 128;
 
-/// What a peer does that concerns registrations.
+/// A peer event that is relevant to syncing validator registrations.
 pub(crate) enum PeerUpdate {
     /// The peer has connected, and may have missed registrations.
     Connected,
@@ -49,11 +49,11 @@ pub(crate) enum PeerUpdate {
     Sent(Vec<SignedValidatorRegistration>),
 }
 
-/// A queue for each peer, so that no peer displaces the messages of another.
+/// One queue of registration updates per peer, so that no peer can crowd out another's messages.
 #[derive(Clone)]
 pub(crate) struct PeerQueues(Vec<mpsc::Sender<PeerUpdate>>);
 
-/// The other end of [`PeerQueues`].
+/// The receiving end of [`PeerQueues`]: a merged stream of all peers' updates.
 pub(crate) type Updates = SelectAll<BoxStream<'static, (PeerIndex, PeerUpdate)>>;
 
 impl PeerQueues {
@@ -67,7 +67,7 @@ impl PeerQueues {
         (PeerQueues(senders), stream::select_all(updates))
     }
 
-    /// Drops the news of a peer whose queue is full.
+    /// Queues an update from a peer, or drops it if that peer's queue is full.
     pub(crate) fn push(&self, peer: PeerIndex, update: PeerUpdate) {
         if let Some(queue) = self.0.get(usize::from(peer.0)) {
             let _ = queue.try_send(update);
@@ -75,7 +75,7 @@ impl PeerQueues {
     }
 }
 
-/// The receivers of changed registrations: the peers and the engine.
+/// The task that distributes changed validator registrations to the peers and the engine.
 pub(crate) struct FeeChanges {
     pub(crate) host: net::Host,
     pub(crate) engine: mpsc::Sender<Input>,
@@ -85,10 +85,10 @@ pub(crate) struct FeeChanges {
 }
 
 impl FeeChanges {
-    /// Follows the file and the peers until the task is aborted.
+    /// Applies registration changes from the overrides file and from peers, until the task is aborted.
     pub(crate) async fn follow(self, mut state: FeeState, mut updates: Updates) {
         let mut file_check = Box::pin(tokio::time::sleep(Duration::ZERO));
-        // Wrong signatures cost much time, so a peer that sends one is not heard for the rest of that epoch.
+        // Invalid signatures are expensive to check, so a peer that sends one is ignored for the rest of that epoch.
         let mut forged_in: BTreeMap<PeerIndex, Epoch> = BTreeMap::new();
         loop {
             let update = tokio::select! {
@@ -155,7 +155,7 @@ impl FeeChanges {
     }
 }
 
-/// Works with the state on a thread that may block.
+/// Runs `work` on the fee state in the blocking thread pool, and returns the state along with the result.
 async fn run_blocking<T: Send + 'static>(
     mut state: FeeState,
     work: impl FnOnce(&mut FeeState) -> T + Send + 'static,

@@ -1,5 +1,5 @@
-//! Keeps the readiness for Gloas in the node's status up to date (docs/operate/gloas.md). `setup::gloas` has the tests that
-//! need no running node. The tests run side by side, and no duty waits for one.
+//! Keeps the Gloas readiness in the node's status up to date (docs/operate/gloas.md). The tests that need no running node are in
+//! `setup::gloas`. The tests run concurrently, and never block a duty.
 
 mod builders;
 mod client;
@@ -25,13 +25,14 @@ use self::schedule::Schedule;
 use crate::chain::ChainClient;
 use crate::chain::pace::Pace;
 
-/// The epochs after which a passed test is repeated, if it asks a beacon node.
+/// The interval in epochs at which a passed readiness test is repeated, if it queries a beacon node.
 const BEACON_NODE_EPOCHS: u64 = 8;
 
-/// The same for all other tests.
+/// The interval in epochs at which a passed readiness test is repeated, if it does not query a beacon node.
 const OTHER_EPOCHS: u64 = 2;
 
-/// Tests all parties except the remote signers. `history` yields the file of earnings once that may be read. Never returns.
+/// Runs the Gloas readiness tests for all components except the remote signers. `history` resolves to the path of the earnings history once
+/// that is safe to read. Never returns.
 pub(crate) async fn watch(
     chain: ChainClient,
     execution_node: Option<Url>,
@@ -68,7 +69,7 @@ pub(crate) async fn watch(
     );
 }
 
-/// Tests the remote signer at this position. Never returns.
+/// Runs the Gloas readiness test for the remote signer at this position. Never returns.
 pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Arc<RemoteSigner>) {
     let status = &chain.config.status;
     let component = Component::Signer(signer.name());
@@ -78,7 +79,7 @@ pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Ar
         if gap.as_ref().is_some_and(|gap| gap.grade() == Grade::Unmet) {
             has_failed_test.store(true, Ordering::Relaxed);
         }
-        // A signer that passes after a failure has been updated, so its earlier refusals are void.
+        // A signer that passes after a failure has been upgraded, so its earlier rejections no longer apply.
         if gap.is_none() && has_failed_test.swap(false, Ordering::Relaxed) {
             status.update(|state| {
                 state.attempts.dismiss(|it| it.component == component && matches!(it.work, Work::Message(_)))
@@ -94,7 +95,8 @@ pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Ar
     );
 }
 
-/// A signer may pass the test, and still refuse a real message. Never returns.
+/// Records the signer's responses to real Gloas messages in the status, because a signer may pass the test and still reject those. Never
+/// returns.
 async fn note_real_responses(chain: &ChainClient, signer: &RemoteSigner) {
     loop {
         let slot = chain.quiet_moment().await;
@@ -123,8 +125,8 @@ async fn watch_beacon_node(chain: &ChainClient, position: usize) {
     repeat(chain, GloasTest::BeaconNode(position), signs, test).await;
 }
 
-/// Runs a test whenever it is due, in the quiet part of a slot. `signs` returns what the node knows of the party without a request. If
-/// that changes, the test is due at once.
+/// Runs a readiness test whenever it is due, in the quiet part of a slot. `signs` returns what the node knows about the component without
+/// making a request. If that changes, the test is due immediately.
 async fn repeat<S, F>(chain: &ChainClient, test: GloasTest, signs: impl Fn() -> S, run: impl Fn() -> F)
 where
     S: PartialEq,

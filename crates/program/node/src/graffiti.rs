@@ -1,4 +1,4 @@
-//! The graffiti of blocks: one for all validators, or one for each.
+//! Parses the graffiti setting, which is either one value for all validators or one per validator.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,11 @@ use eth::Graffiti;
 
 use crate::Error;
 
-/// The graffiti of each validator. Without a text it is the program's name.
+/// Returns each validator's graffiti. The default is the program's name and version.
 ///
-/// If the text has as many comma-separated parts as the lock has validators, each validator gets one, in the lock's
-/// order. So do the first ones if it has fewer parts and is too long for one block. Otherwise all validators get the whole text.
+/// If the text has as many comma-separated parts as the lock has validators, each validator gets one, in lock order. If it has fewer parts
+/// and is too long for one block, the first validators get one each and the rest get the default. Otherwise all validators get the whole
+/// text.
 pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<GroupKey, Graffiti>, Error> {
     let keys = lock.validators.iter().map(|validator| validator.group_key);
     let default = format!("phalanx/{}", env!("CARGO_PKG_VERSION"));
@@ -33,12 +34,12 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
     keys.zip(texts).map(|(key, text)| Ok((key, bytes(text)?))).collect()
 }
 
-/// Refuses a text that no number of validators could use.
+/// Rejects a graffiti text that would be invalid for any number of validators, because one of its parts is too long.
 pub(crate) fn check(text: &str) -> Result<(), Error> {
     parts(text).try_for_each(|part| bytes(part).map(drop))
 }
 
-/// A space beside a comma belongs to the list, and not into a block.
+/// Splits a graffiti list at commas, and trims the whitespace around each part.
 fn parts(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim)
 }

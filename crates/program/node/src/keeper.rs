@@ -1,15 +1,15 @@
-//! The keeper is the process that holds the key shares, the passphrase and the slashing protection database (the ledger). The keeper
-//! answers the requests of the node, which runs the network code (docs/protocol/keeper.md).
+//! The keeper is the process that holds the key shares, the passphrase and the slashing protection database (the ledger). It serves
+//! requests from the node, which runs the network code (docs/protocol/keeper.md).
 //!
 //! ```text
 //!   phalanx run ── Keeper ◄────── requests ────────────── the node: libp2p, HTTP, the engine, the identity key
-//!                  file broker ◄── asks to open files ──────┘
+//!                  file broker ◄── file open requests ──────┘
 //! ```
 //!
 //! The node normally runs in a confined child process. If the node cannot be confined, it runs in the keeper's own process.
 //!
 //! The keeper trusts only two things: its own clock, and the files that a confined node cannot write. A message is not trusted just because
-//! an identity key has signed it. An intruder in a node has that node's identity key.
+//! an identity key has signed it, since an attacker who compromises a node has that node's identity key.
 //!
 //! The keeper never connects to a peer or a beacon node.
 
@@ -57,7 +57,7 @@ const TOO_RECENT_OR_NO_BACKUP: &str =
 /// start reads that log.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The keeper of one run of a node.
+/// The keeper's state for one run of a node. It owns the key shares and the ledger, and serves the node's requests.
 pub(crate) struct Keeper {
     config: Config,
     /// Cancelled when the operator stops the node.
@@ -76,10 +76,9 @@ pub(crate) struct Keeper {
     control_server: Mutex<Option<ControlServer>>,
     decryption: watch::Sender<Decryption>,
     urgent_validators: OnceLock<UrgentValidators>,
-    /// Listed once, because that reads every keystore.
+    /// The files that contain secrets. Cached, because listing them reads every keystore.
     secret_files: OnceLock<SecretFiles>,
-    /// Ensures that only one *parcel* is made at a time. A parcel is an encrypted backup of the key shares. Making one decrypts all
-    /// keystores, which takes much memory.
+    /// Ensures that only one share bundle is created at a time. Creating one decrypts all keystores, which uses a lot of memory.
     sealing: tokio::sync::Mutex<()>,
 }
 
@@ -120,7 +119,7 @@ impl Keeper {
         })
     }
 
-    /// Answers one request of the node. The node is not trusted, so requests may come in any order and may contain false data.
+    /// Handles one request from the node. The node is not trusted, so requests may come in any order and may contain false data.
     async fn handle(&self, request: Request) -> Result<Response, Error> {
         let done = |result: Result<(), Error>| result.map(|()| Response::Done);
         match request {
@@ -153,7 +152,7 @@ impl Keeper {
             Request::Open { chain, has_new_shares, is_unused } => {
                 self.open(&chain, has_new_shares, is_unused).await.map(Response::StartupChecks)
             }
-            // The node asks to be told when more key shares have been decrypted.
+            // The node wants to be notified when more key shares have been decrypted.
             Request::Shares(last_seen) => self.await_decryption_progress(last_seen).await,
             Request::DecryptFirst(validators) => {
                 if let Some(urgent) = self.urgent_validators.get() {
@@ -183,7 +182,7 @@ impl Keeper {
                 let _guard = self.sealing.lock().await;
                 block_in_place(|| self.seal(&recipients)).map(Response::ShareBundle)
             }
-            // Delete the key shares of former cluster locks.
+            // Delete the key shares of previous cluster locks.
             Request::DeleteOldShares => done(block_in_place(|| self.delete_old_shares())),
             Request::Leave => done(block_in_place(|| {
                 let lock = self.lock()?;
@@ -302,15 +301,15 @@ impl Keeper {
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
-        // If a change has replaced this lock, the key shares have a last signing epoch. The `ends` file records that epoch, but an old copy
-        // of the ledger may lack it. So write the epoch into the ledger. This must happen before any permit is requested, so that old and
-        // new shares never sign in the same epoch.
+        // If a change has replaced this lock, the key shares have a last signing epoch. The replacement proofs record that epoch, but an
+        // old copy of the ledger may not, so write it into the ledger. This must happen before any permit is requested, so that old and new
+        // shares never sign in the same epoch.
         let proofs = store::replacement_proofs::read(data, &lock, &member.key)?;
         if let Some(last) = proofs.last_epoch() {
             custody.expire(last).await;
         }
-        // `ends` also lists the abandoned (*void*) changes. After a downgrade, an older release would know of them only through marker
-        // files. So write those files. If writing fails, the node tries again at its next start.
+        // The proofs also list the abandoned (*void*) changes. After a downgrade, an older release would only learn of them through marker
+        // files, so write those files. If writing fails, the node tries again at its next start.
         let _ = store::replacement_proofs::note_void_for_older_releases(data, &proofs);
         ChainFile::of(data).write_at_start(&chain)?;
         // The control socket lets a ceremony in another process reach this node's ledger. The node can run without it.
@@ -370,9 +369,9 @@ impl Keeper {
         Ok(chain)
     }
 
-    /// Encrypts the current key shares as a *parcel*, and returns the parcel's JSON.
+    /// Encrypts the current key shares into a share bundle, and returns it as JSON.
     ///
-    /// `recipients` are public recovery keys, one per backup. Each backup contains the matching secret key. So even an old backup can
+    /// `recipients` are public recovery keys, one per backup. Each backup contains the matching secret key, so even an old backup can
     /// decrypt the current shares.
     fn seal(&self, recipients: &[String]) -> Result<String, Error> {
         let member = self.member()?;
@@ -390,13 +389,13 @@ impl Keeper {
         Ok(String::from_utf8_lossy(&bundle.to_json()).into_owned())
     }
 
-    /// Checks the `recipients` of a parcel. A parcel is a copy of the key shares that its recipients can decrypt. Each recipient must be
-    /// the recovery key of one of this node's backups. Without this check, an intruder could name its own key, and get the shares.
+    /// Checks that each recipient of a share bundle is the recovery key of one of this node's backups. Without this check, an attacker
+    /// could supply its own key and decrypt the shares.
     fn require_own_recovery_keys(&self, recipients: &[String]) -> Result<(), Error> {
         let lock_hash = self.member()?.lock_hash;
         let keys = recovery::read_keys(&self.config.data);
-        // More recovery keys may be allowed if a peer already holds a parcel of this node. The keeper cannot know whether a peer does. So
-        // assume that one does, to avoid refusing a valid request.
+        // More recovery keys may be allowed if a peer already stores a share bundle from this node. The keeper cannot know that, so assume
+        // that one does, to avoid rejecting a valid request.
         let has_bundle = true;
         let allowed = keys.recipients(lock_hash, has_bundle);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
@@ -408,10 +407,9 @@ impl Keeper {
         Ok(())
     }
 
-    /// Deletes the former key shares, under two conditions. They must have expired more than `KEPT_EPOCHS` ago, and a backup must hold the
-    /// current shares.
+    /// Deletes the old key shares, provided that they expired more than `KEPT_EPOCHS` ago and a backup holds the current shares.
     ///
-    /// Before the node asks for the deletion, it also waits until its peers report their own backups. This function does not check those
+    /// Before requesting the deletion, the node also waits until its peers report their own backups. This function does not check those
     /// reports, because the keeper cannot verify them.
     fn delete_old_shares(&self) -> Result<(), Error> {
         let data = &self.config.data;

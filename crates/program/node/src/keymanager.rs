@@ -1,5 +1,6 @@
-//! Gives the validator client or remote signer the keystores that it lacks: those of the present lock at each start, and those of the
-//! next lock as soon as there is one. That also serves a newcomer, a restored node, and one that was off during a change.
+//! Imports missing keystores into the validator client or remote signer through its keymanager API: the current lock's at each start, and
+//! the next lock's as soon as there is one. This also covers a joining operator, a restored node, and a node that was offline during a
+//! change.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,16 +20,16 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::config::{Config, SwitchKeyManager};
 
-/// How often the node looks for a next lock, and the first pause after a failed import.
+/// How often the node checks for a next lock. Also the initial backoff after a failed import.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The longest pause after a failed import: a slot of mainnet.
+/// The maximum backoff after a failed import: one mainnet slot.
 const MAX_BACKOFF: Duration = Duration::from_secs(12);
 
-/// Why an import has failed.
+/// The error from a failed keystore import.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The locks whose keystores the keymanager has failed to take so far.
+/// The cluster locks ("present" or "next") whose keystores have failed to import into the keymanager so far.
 pub(crate) type FailedImports = tokio::sync::watch::Sender<BTreeSet<&'static str>>;
 
 struct Delivery {
@@ -37,7 +38,7 @@ struct Delivery {
     passphrase: Option<Passphrase>,
 }
 
-/// Begins the imports, if the node has a keymanager. Dropping the handle ends them.
+/// Starts importing keystores in the background, if a keymanager is configured. Dropping the handle aborts the task.
 pub(crate) fn start(
     config: &Config,
     membership: &Membership,
@@ -61,7 +62,7 @@ pub(crate) fn start(
     })))
 }
 
-/// Waits for a next lock. Returns the directory of its keystores, and this node's shares of it.
+/// Waits for a next cluster lock. Returns its keystore directory, and this node's public key shares in that lock.
 async fn next_shares(
     lock_rotation: &LockRotation,
     node: &NodePublicKey,
@@ -76,7 +77,7 @@ async fn next_shares(
 }
 
 impl Delivery {
-    /// Tries until the keymanager has these shares. `lock` says in the log which lock they belong to.
+    /// Retries the import until the keymanager has these key shares. `lock` labels their cluster lock in the log.
     async fn deliver(&self, lock: &'static str, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) {
         let mut backoff = Backoff::new(POLL_INTERVAL, MAX_BACKOFF);
         let mut logged = None;
@@ -110,7 +111,7 @@ impl Delivery {
         }
     }
 
-    /// Returns how many keystores the keymanager has lacked.
+    /// Imports the key shares that the keymanager is missing, and returns how many there were.
     async fn import(&self, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) -> Result<usize, Failure> {
         // A client may write a new token when it restarts.
         let token = self.manager.token_file.as_deref().map(Passphrase::read).transpose()?;

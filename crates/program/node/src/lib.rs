@@ -1,4 +1,4 @@
-//! One Phalanx node: the duty engine with everything around it.
+//! A Phalanx node: the duty engine and everything around it.
 //!
 //! ```text
 //!   validator client ──HTTP──► beacon::server ──┐                    ┌──► ChainClient ──HTTP──► beacon node
@@ -8,12 +8,11 @@
 //!   dashboards ──HTTP──► Monitor                └─ outputs ──────────┴──► KeyTable (BLS, blocking threads)
 //! ```
 //!
-//! **Never here:** a rule about what is signed, when and why: those are the engine's and the slashing ledger's. This crate connects the
-//! parts, and carries inputs and outputs between them. It only chooses, in `chain_watch.rs`, the beacon nodes whose forks `eth` judges.
-//! Nor the format of a file (`store`), what is shown to operators
-//! (`telemetry`), or work that needs no running node (`setup`).
+//! **Never here:** rules about what is signed, when and why, which belong to the engine and the ledger. This crate connects the components,
+//! and passes inputs and outputs between them. Its only choice, in `chain_watch.rs`, is which beacon nodes' fork schedules `eth` checks.
+//! File formats (`store`), what operators are shown (`telemetry`) and work that needs no running node (`setup`) do not belong here either.
 //!
-//! **Read next:** `run.rs` for its two processes, `start/node.rs` for what a node consists of, then `runtime.rs`.
+//! **Read next:** `run.rs` for the two processes, `start/node.rs` for a node's components, then `runtime.rs`.
 
 #![deny(unsafe_code)]
 #![allow(

@@ -1,4 +1,4 @@
-//! Gives freed memory back to the system. Left to itself, glibc would keep all that the largest blocks ever took.
+//! Returns freed memory to the operating system. By default, glibc would hold on to the peak memory used for the largest blocks.
 
 #![allow(unsafe_code, reason = "the allocator is tuned through its C interface")]
 
@@ -8,10 +8,10 @@ use duty::Time;
 use eth::{Slot, Spec};
 use store::clock::Clock;
 
-/// Gives each allocation of a blob's size or more its own mapping, which returns to the system when it is freed.
+/// Makes glibc use a separate mapping for each allocation of at least a blob's size, so that freeing it returns the memory to the system.
 ///
-/// glibc begins with the same threshold, but raises it to the largest allocation that was ever freed, and from then on keeps
-/// twice as much unused in the heap of each thread. Setting the threshold switches that off.
+/// glibc starts with the same threshold, but raises it to the largest allocation ever freed, and from then on keeps twice that much unused
+/// in each thread's heap. Setting the threshold explicitly disables this.
 pub(crate) fn map_large_allocations() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: it takes two numbers, and only changes how later allocations are served.
@@ -20,8 +20,8 @@ pub(crate) fn map_large_allocations() {
     }
 }
 
-/// Lets all threads allocate from two heaps. glibc would make up to eight for each processor, and what is freed in one is of no use
-/// to the threads of the others.
+/// Limits glibc to two malloc arenas for all threads. By default it creates up to eight per CPU, and memory freed in one arena cannot be
+/// reused by threads in the others.
 pub(crate) fn share_heaps() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: it takes two numbers, and only changes how later allocations are served.
@@ -30,8 +30,8 @@ pub(crate) fn share_heaps() {
     }
 }
 
-/// Once a slot, drops the network's copies of the slot's blocks and returns the free pages inside the heaps. Allocations wait
-/// meanwhile, so it is done late in the slot, when no duty is due. Never returns.
+/// Once per slot, drops the network layer's copies of the slot's blocks and returns free heap pages to the system. This blocks allocations,
+/// so it runs late in the slot when no duty is due. Never returns.
 pub(crate) async fn release_each_slot(host: net::Host, clock: Clock, spec: Arc<Spec>) {
     let before_slot_ns = spec.slot_duration_ns() / 12;
     let mut slot = Slot(0);
@@ -45,8 +45,8 @@ pub(crate) async fn release_each_slot(host: net::Host, clock: Clock, spec: Arc<S
     }
 }
 
-/// The same for the keeper of a confined node, once a minute. The lock that it has read at its start leaves many free pages, and so do
-/// the ledger's growing records. Its heap is too small for this to delay a signature.
+/// Returns the keeper's free heap pages to the system once a minute, when the node is confined. Reading the cluster lock at startup leaves
+/// many free pages, as do the ledger's growing records. The keeper's heap is too small for this to delay a signature.
 pub(crate) async fn release_each_minute() -> std::convert::Infallible {
     loop {
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
@@ -54,7 +54,7 @@ pub(crate) async fn release_each_minute() -> std::convert::Infallible {
     }
 }
 
-/// Blocks arrive in small pieces, which leave free pages between allocations that last.
+/// Returns free heap pages to the system. Blocks arrive in small chunks, which leave free pages between long-lived allocations.
 fn return_free_pages() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: it takes the allocator's own locks, and touches only memory that is free.

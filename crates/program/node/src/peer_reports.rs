@@ -1,4 +1,4 @@
-//! What the runtime has heard from each operator's node, for the decisions of `reconfiguration::lifecycle`.
+//! Stores the latest report from each operator's node, as input to `reconfiguration::lifecycle`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use qbft::PeerIndex;
 use reconfiguration::lifecycle::Operator;
 use wire::charon::PeerInfo;
 
-/// A peer's report stays when it disconnects, because that event may arrive after the report of the next connection. Clones share it.
+/// The latest report from each peer, shared between clones. A report is kept when its peer disconnects, because the disconnect event may
+/// arrive after the next connection's report.
 #[derive(Clone, Default)]
 pub(crate) struct PeerReports(Arc<Mutex<BTreeMap<PeerIndex, Operator>>>);
 
@@ -29,7 +30,7 @@ impl PeerReports {
         });
     }
 
-    /// Every operator, with the state of its connection.
+    /// Returns each operator's latest report, together with its connection state.
     pub(crate) fn operators(&self, host: &net::Host) -> BTreeMap<PeerIndex, Operator> {
         let connected = host.connected();
         let other_shares = host.other_shares().borrow().clone();

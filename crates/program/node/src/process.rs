@@ -1,4 +1,4 @@
-//! What the program asks of the operating system and of the C library: limits, open files and listeners.
+//! Process-level setup through the operating system and the C library: resource limits, open files and listeners.
 
 #![allow(unsafe_code, reason = "limits and signals of the process are set through the C library")]
 
@@ -11,11 +11,11 @@ use tokio::net::TcpListener;
 
 use crate::memory;
 
-/// Keeps secrets out of core dumps, lets freed memory return to the system, raises the limit of open files, and resets inherited signal
-/// settings. To be called once, before a key is read and before a second thread starts.
+/// Keeps secrets out of core dumps, lets freed memory return to the system, raises the open file limit, and resets inherited signal
+/// settings. Call this once, before reading any key or starting a second thread.
 ///
 /// # Errors
-/// The system does not let the process forbid core dumps. All else is done nevertheless.
+/// Fails if core dumps cannot be disabled. The other steps are still applied.
 pub fn prepare() -> io::Result<()> {
     memory::map_large_allocations();
     memory::share_heaps();
@@ -24,7 +24,8 @@ pub fn prepare() -> io::Result<()> {
     forbid_core_dumps()
 }
 
-/// A process that ignores SIGCHLD cannot wait for its children, and one that blocks signals would not stop.
+/// Resets the inherited SIGCHLD disposition and signal mask. A process that ignores SIGCHLD cannot wait for its children, and one that
+/// blocks signals would not stop.
 fn reset_signals() {
     // SAFETY: no handler is installed, and the set outlives the calls.
     unsafe {
@@ -35,20 +36,20 @@ fn reset_signals() {
     }
 }
 
-/// Whether the process acts as root.
+/// Returns true if the process's effective user is root.
 pub fn is_root() -> bool {
     // SAFETY: the call cannot fail, and touches no memory.
     unsafe { libc::geteuid() == 0 }
 }
 
-/// Ignores SIGHUP. Unlike a handler, this outlasts the replacement of the process by a new run of the program.
+/// Ignores SIGHUP. Unlike a signal handler, this survives when the program re-executes itself.
 pub fn ignore_hangups() {
     // SAFETY: no handler is installed, and the call touches no memory.
     unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) };
 }
 
-/// This also keeps other processes of the same user from reading this one's memory. A limit of zero on the size of dumps would
-/// not do: Linux ignores it when it hands dumps to a program.
+/// Disables core dumps, which also stops other processes of the same user from reading this one's memory. A core size limit of zero is not
+/// enough, because Linux ignores it when it pipes dumps to a program.
 #[cfg(target_os = "linux")]
 fn forbid_core_dumps() -> io::Result<()> {
     const NOT_DUMPABLE: libc::c_ulong = 0;
@@ -64,13 +65,13 @@ fn forbid_core_dumps() -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// The limit that the process asks for, as the service's `LimitNOFILE` does.
+/// The open file limit that the process requests. Matches the service's `LimitNOFILE`.
 const WANTED: libc::rlim_t = 65_536;
 
-/// The limit that is assumed if the system does not report its own.
+/// The open file limit that is assumed if the system does not report one.
 const USUAL: usize = 1_024;
 
-/// Raises the limit as far as the system allows. If it allows nothing, fewer connections are accepted.
+/// Raises the open file limit towards `WANTED`, as far as the system allows. With a lower limit, fewer connections are accepted.
 fn raise_limit() {
     if let Some(mut limit) = system_limit().filter(|limit| limit.rlim_cur < WANTED) {
         limit.rlim_cur = WANTED.min(limit.rlim_max);
@@ -86,35 +87,36 @@ fn system_limit() -> Option<libc::rlimit> {
     if result == 0 { Some(limit) } else { None }
 }
 
-/// How many files the process may have open. The limit is divided, so that connections which others open never take the files that
-/// the slashing ledger, the peers and the beacon nodes need.
+/// The process's open file limit. It is split into quotas, so that incoming connections never use up the file descriptors needed for the
+/// ledger, the peers and the beacon nodes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OpenFiles(usize);
 
 impl OpenFiles {
-    /// The limit that the process found at its start.
+    /// Returns the process's open file limit, which is read once at startup.
     pub(crate) fn of_process() -> OpenFiles {
         static LIMIT: OnceLock<usize> = OnceLock::new();
         let read = || system_limit().map_or(USUAL, |limit| limit.rlim_cur.try_into().unwrap_or(usize::MAX));
         OpenFiles(*LIMIT.get_or_init(read))
     }
 
-    /// Connections to the validator API, or to the addresses of a relay. A request that is forwarded takes a second file.
+    /// Returns the maximum number of connections to the validator API, or to a relay's HTTP server. A forwarded request uses a second file
+    /// descriptor.
     pub(crate) fn api_connections(self) -> usize {
         self.part(4, 1_024)
     }
 
-    /// Connections to the monitoring address.
+    /// Returns the maximum number of connections to the monitoring address.
     pub(crate) fn monitoring_connections(self) -> usize {
         self.part(16, 256)
     }
 
-    /// Connections to a node's port for peers that are still in their handshake.
+    /// Returns the maximum number of incoming P2P connections that may be in their handshake, at most `wanted`.
     pub(crate) fn handshakes(self, wanted: u32) -> u32 {
         self.part(8, wanted as usize) as u32
     }
 
-    /// Connections of nodes to a relay.
+    /// Returns the maximum number of node connections to a relay, at most `wanted`.
     pub(crate) fn relay_connections(self, wanted: u32) -> u32 {
         self.part(3, wanted as usize) as u32
     }
@@ -124,7 +126,7 @@ impl OpenFiles {
     }
 }
 
-/// Opens a listener. The error names the flag for another address.
+/// Binds a TCP listener. The error mentions `flag`, which the operator can use to choose another address.
 pub(crate) async fn listen(
     what: &'static str,
     flag: &'static str,

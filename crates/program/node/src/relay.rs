@@ -1,4 +1,4 @@
-//! A relay for the nodes of any cluster: it serves its addresses over HTTP, as nodes ask for them.
+//! Runs a P2P relay for the nodes of any cluster. The relay also serves its own addresses over HTTP, which is how nodes look them up.
 
 use std::net::SocketAddr;
 
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Error;
 use crate::process::{OpenFiles, listen};
 
-/// What an operator configures.
+/// The operator's configuration of a P2P relay.
 pub struct RelayOptions {
     /// The relay's identity.
     pub key: NodeKey,
@@ -25,20 +25,20 @@ pub struct RelayOptions {
     pub p2p_tcp_addresses: Vec<SocketAddr>,
     /// The addresses to listen on over QUIC.
     pub p2p_udp_addresses: Vec<SocketAddr>,
-    /// The addresses under which nodes reach the relay, where they differ.
+    /// The external addresses at which nodes reach the relay, if they differ from the listen addresses.
     pub p2p_external: Vec<String>,
-    /// Where to serve the relay's addresses.
+    /// The listen address of the HTTP server that returns the relay's P2P addresses.
     pub http_address: SocketAddr,
-    /// Where to serve metrics; `None`: nowhere.
+    /// The listen address for metrics, or `None` to disable them.
     pub monitoring_address: Option<SocketAddr>,
-    /// What the relay gives to others.
+    /// Limits on the resources that the relay provides to nodes.
     pub limits: RelayLimits,
 }
 
-/// Relays until the shutdown.
+/// Runs the relay until shutdown.
 ///
 /// # Errors
-/// When an address cannot be listened on.
+/// Fails if a listen address cannot be bound.
 #[inline(never)]
 pub fn run(options: RelayOptions, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), Error>> {
     // The box keeps its code in this crate, which is optimised.
@@ -92,7 +92,7 @@ async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(),
             shutdown.clone(),
         )
     });
-    // The answers are short, and strangers ask.
+    // Keep the limits tight: responses are small, and anyone can send requests.
     let limits = ServerConfig {
         idle_timeout: std::time::Duration::from_secs(10),
         write_timeout: std::time::Duration::from_secs(10),
@@ -112,7 +112,7 @@ async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(),
     Ok(())
 }
 
-/// The relay's record, with its first address of IPv4 and TCP.
+/// Builds the relay's ENR from its first IPv4 TCP address.
 fn record(key: &NodeKey, addresses: &[net::Multiaddr]) -> Enr {
     let (ip, port) = addresses.iter().find_map(net::ipv4_and_port).unzip();
     Enr::new(key, ip, port)

@@ -1,8 +1,8 @@
-//! Restarts that the node asks for itself, because something it read at its start has changed: the fork schedule of the
-//! chain, the time of the machine, the cluster lock, or whether the node may be confined.
+//! Restarts that the node requests itself, because something that it read at startup has changed: the chain's fork schedule, the system
+//! time, the cluster lock, or whether the node may be confined.
 //!
-//! Everything that is signed rests on these. A restart is the safe answer: the new process asks its peers for watermarks,
-//! and does not vote in consensus instances that were running.
+//! Every signature depends on these, so restarting is the safe response. The new process queries its peers for watermarks, and does not
+//! vote in consensus instances that were already running.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -12,13 +12,13 @@ use tokio_util::sync::CancellationToken;
 /// Why the node must restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum RestartReason {
-    /// The machine was suspended, or its time was set.
+    /// The machine was suspended, or its system time was changed.
     Clock,
-    /// A main beacon node now reports another fork schedule, for instance after an update.
+    /// A main beacon node now reports a different fork schedule, for example after an upgrade.
     Forks,
-    /// The cluster has changed, and the node goes on with its next lock.
+    /// The cluster has changed, and the node continues with its next lock.
     NextLock,
-    /// A confined node has to be open for a ceremony, or an open one can be confined again.
+    /// A confined node has to leave the sandbox for a ceremony, or an unconfined one can be confined again.
     Confinement,
 }
 
@@ -42,17 +42,17 @@ impl fmt::Display for RestartReason {
 pub(crate) struct RestartRequest {
     reason: Arc<OnceLock<RestartReason>>,
     shutdown: CancellationToken,
-    /// Lets the node finish a block before its shutdown.
+    /// Cancelled to request a graceful shutdown, which lets the node finish a block proposal first.
     pub(crate) leave: CancellationToken,
 }
 
 impl RestartRequest {
-    /// A request cancels one of these tokens.
+    /// Creates the handle. A restart request cancels either `leave` (graceful) or `shutdown` (immediate), depending on its reason.
     pub(crate) fn new(leave: CancellationToken, shutdown: CancellationToken) -> RestartRequest {
         RestartRequest { reason: Arc::default(), shutdown, leave }
     }
 
-    /// Shuts the node down, to be restarted. The first reason counts.
+    /// Shuts the node down so that it can be restarted. Only the first reason is kept.
     pub(crate) fn request(&self, reason: RestartReason) {
         let _ = self.reason.set(reason);
         match reason {

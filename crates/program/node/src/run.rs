@@ -1,4 +1,4 @@
-//! Runs a node beside its keeper: confined in a process of its own, or open in this one.
+//! Runs a node alongside its keeper, either confined in a child process or unconfined in this one.
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::keeper::request::{Ended, Request, Response};
 use crate::start::{check_settings, start_and_run};
 use crate::{Config, Error};
 
-/// How often a confined node asks for its keeper's figures, and logs the calls that were refused.
+/// How often a confined node polls its keeper's usage metrics, and logs the system calls that the sandbox blocked.
 const REPORT_INTERVAL: Duration = Duration::from_secs(4);
 
-/// Runs a node until it is stopped. `prepared` is called when it has read its files and has its ports, unless another process has its
-/// ledger. The thread that polls the future must outlive the node.
+/// Runs a node until it is stopped. `prepared` is called once the node has read its files and bound its ports, unless another process holds
+/// its ledger. The thread that polls the future must outlive the node.
 ///
-/// A future is compiled in the crate that polls it. The box keeps the node in this one, which is optimised.
+/// A future is compiled in the crate that polls it, so boxing it keeps the node's code in this crate, which is optimised.
 ///
 /// # Errors
-/// The node cannot start, or has lost a part; or it has shut down to be restarted ([`Error::RestartNeeded`]).
+/// The node cannot start, one of its components has exited, or it has shut down to be restarted ([`Error::RestartNeeded`]).
 #[inline(never)]
 pub fn run<'a>(
     config: Config,
@@ -85,10 +85,10 @@ async fn run_node(
     }
 }
 
-/// Runs the node in a process that has confined itself, and tells the keeper how it has ended.
+/// Runs the node in a process that has confined itself, and reports to the keeper how it ended.
 ///
 /// # Errors
-/// The socket of [`Child::confine`](crate::Child::confine) has failed.
+/// The socket from [`Child::confine`](crate::Child::confine) failed.
 #[inline(never)]
 pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {

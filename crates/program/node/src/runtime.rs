@@ -1,7 +1,7 @@
-//! The node's runtime: feeds the duty engine its inputs and carries out its outputs. It makes no decisions.
+//! The node's runtime, which feeds the duty engine its inputs and executes its outputs. It makes no decisions.
 //!
-//! One task owns the engine. Whatever takes time (the beacon node, the ledger, cryptography) runs in a task of its own, and its
-//! result returns as an input.
+//! One task owns the engine. Anything slow (beacon node requests, the ledger, cryptography) runs in a separate task, and its result comes
+//! back as an input.
 
 mod builder_setting;
 mod inputs;
@@ -39,13 +39,13 @@ use crate::restart::RestartRequest;
 use crate::signing::OwnSigning;
 use crate::status::Status;
 
-/// Job results that may wait for the engine.
+/// The capacity of the channel that carries job results to the engine.
 const RESULTS: usize = 4_096;
 
-/// How often a node that leaves asks the engine whether it may stop.
+/// How often a node that is shutting down gracefully checks whether the engine may stop.
 const LEAVE_CHECK: Duration = Duration::from_millis(20);
 
-/// What the runtime connects.
+/// The engine and the components that the runtime connects it to.
 pub(crate) struct Components {
     pub(crate) engine: Engine,
     pub(crate) clock: Clock,
@@ -56,16 +56,16 @@ pub(crate) struct Components {
     pub(crate) chain: ChainClient,
     pub(crate) ledger: CustodyHandle,
     pub(crate) exits: ExitStore,
-    /// Keeps selection proofs for a restart.
+    /// Persists selection proofs across restarts.
     pub(crate) selections: SelectionStore,
     /// The selection proofs that were stored before this start.
     pub(crate) stored_selections: Vec<(qbft::PeerIndex, PartialSet)>,
     pub(crate) data: DataDirectory,
-    /// At the first start with new key shares: the slot in which they begin.
+    /// The slot in which the new key shares start signing. Only set on the first start with those shares.
     pub(crate) new_shares_begin: Option<eth::Slot>,
-    /// Takes the watermarks of the peers' signatures, to be stored.
+    /// Passes the watermarks of the peers' signatures to the task that stores them.
     pub(crate) peer_watermarks: watch::Sender<parking_lot::Mutex<PeerMemory>>,
-    /// Has the brake of the disk at the start, and then takes the engine's, to be stored.
+    /// The brake's state. Initially holds the record from disk, then passes the engine's updates on to be stored.
     pub(crate) brake: watch::Sender<duty::BrakeRecord>,
     pub(crate) recorder: Option<Recorder>,
     pub(crate) keys: Arc<KeyTable>,
@@ -73,22 +73,22 @@ pub(crate) struct Components {
     pub(crate) status: Arc<Status>,
     pub(crate) peer_reports: crate::peer_reports::PeerReports,
     pub(crate) restart: RestartRequest,
-    /// Signs what needs no validator client.
+    /// The built-in validator client, if the node signs with its own keystores or remote signers.
     pub(crate) own_signing: Option<OwnSigning>,
     /// The validators whose fee recipients had changed before this start.
     pub(crate) changed_fees: BTreeMap<cluster::GroupKey, duty::ValidatorConfig>,
-    /// Takes the builder registrations that peers send.
+    /// The queues that pass the peers' builder registrations to the fee recipient task.
     pub(crate) fee_updates: PeerQueues,
     pub(crate) builder_setting: duty::BuilderSetting,
 }
 
-/// The loop around the engine.
+/// The event loop that owns the duty engine, feeds it inputs and executes its outputs.
 pub(crate) struct Runtime {
     parts: Components,
-    /// Where the answers to validator clients' requests go.
+    /// The response channel for each pending validator client request.
     waiting: BTreeMap<RequestId, oneshot::Sender<ClientResponse>>,
     next_request: u64,
-    /// The peer's watermark query that the engine is answering.
+    /// The peer's watermark query that the engine is currently handling.
     query: Option<(WatermarkQueryId, net::WatermarkResponder)>,
     next_query: u64,
     /// When the runtime was created.
@@ -101,20 +101,20 @@ pub(crate) struct Runtime {
     result_sender: mpsc::Sender<Input>,
     tasks: TaskTracker,
     slot: eth::Slot,
-    /// How far wall time was ahead at the last comparison that the engine got, in nanoseconds.
+    /// How far wall time was ahead of the node's clock in the last comparison sent to the engine, in nanoseconds.
     wall_ahead_ns: i64,
     is_clock_wrong: bool,
-    /// When the log last warned of the clock.
+    /// When the last clock drift warning was logged.
     clock_warned: Option<Instant>,
-    /// When the log last named each peer's faults.
+    /// When a fault was last logged for each peer.
     peer_fault_logged: BTreeMap<qbft::PeerIndex, Instant>,
-    /// The peers that have said on their present connection that they stop.
+    /// The peers that have announced on their current connection that they are shutting down.
     leaving_peers: BTreeSet<qbft::PeerIndex>,
     /// Partial exits from before the restart. They are submitted when the validators on the chain are known.
     stored_exits: Vec<SignedVoluntaryExit>,
-    /// The common priorities of the nodes that were last logged.
+    /// The cluster's agreed priorities as last logged, kept so that only changes are logged.
     common: Option<priorities::Common>,
-    /// A head that the engine has just followed. It may complete a proposal, which the engine is told after its step.
+    /// A head that the engine has just followed. It may complete a proposal, which is reported to the engine after the current step.
     followed: Option<duty::Head>,
     published: telemetry::event_log::PublishedLog,
 }
@@ -149,12 +149,13 @@ impl Runtime {
         }
     }
 
-    /// Takes inputs from tasks outside the runtime.
+    /// Returns a sender through which tasks outside the runtime can send inputs to the engine.
     pub(crate) fn input_sender(&self) -> mpsc::Sender<Input> {
         self.result_sender.clone()
     }
 
-    /// Runs until the shutdown, or until the network has ended. After `leave` it begins the shutdown as soon as the engine may stop.
+    /// Runs the event loop until shutdown, or until the network host stops. Once `leave` is cancelled, shuts down as soon as the engine may
+    /// stop.
     pub(crate) async fn run(
         mut self,
         mut requests: mpsc::Receiver<EngineRequest>,
@@ -229,7 +230,7 @@ impl Runtime {
         self.step_from(None, input);
     }
 
-    /// Like `step`. `from` is the peer that sent the input, if one did.
+    /// Feeds the engine an input, and then the consensus messages that it sent to itself. `from` is the peer that sent the input, if any.
     fn step_from(&mut self, from: Option<qbft::PeerIndex>, input: Input) {
         let mut outputs = Vec::new();
         self.feed_engine(from, input, &mut outputs);
@@ -241,7 +242,7 @@ impl Runtime {
         self.note_clock();
     }
 
-    /// Feeds the engine one input and carries out its outputs.
+    /// Feeds the engine one input and executes its outputs.
     fn feed_engine(&mut self, from: Option<qbft::PeerIndex>, input: Input, outputs: &mut Vec<Output>) {
         let Components { engine, clock, recorder, chain, .. } = &mut self.parts;
         if let Input::FeeRecipients(changed) = &input {
@@ -260,7 +261,7 @@ impl Runtime {
         }
     }
 
-    /// Keeps a set for a restart, if it has selection proofs.
+    /// Persists a set of partial signatures across restarts, if it contains selection proofs.
     fn store_selections(&self, from: qbft::PeerIndex, set: &PartialSet) {
         let Components { selections, host, spec, clock, .. } = &self.parts;
         selections.store(from, set, host.codec(), spec, spec.epoch_of(spec.slot_at_ns(clock.now().0)));

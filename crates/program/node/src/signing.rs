@@ -1,8 +1,7 @@
-//! Duties that the node signs itself, with its own key shares or with those in a remote signer. No validator client is needed
-//! for them.
+//! Performs duties without an external validator client, signing with the node's own key shares or through a remote signer.
 //!
 //! ```text
-//!   runtime ── duties, heads ──► validator_client::Client ── questions, partial signatures ──► engine
+//!   runtime ── duties, heads ──► validator_client::Client ── queries, partial signatures ──► engine
 //!                                      │
 //!                                      ├──► ledger: a permit for each block and attestation
 //!                                      └──► Signers: keystores, remote signers
@@ -37,21 +36,21 @@ use validator_client::{Attesters, Client, Parts, Permits};
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
 
-/// The node as its own validator client.
+/// The node's built-in validator client, with its signers and background tasks.
 pub(crate) struct OwnSigning {
     client: Arc<Client<EngineBackend>>,
     spec: Arc<Spec>,
     signers: Arc<Signers>,
     selections: Selections,
     proposer_messages: ProposerMessages,
-    /// It lives only while keystores are being decrypted.
+    /// The upcoming duties, used to decide which keystores to decrypt first. Only alive while keystores are being decrypted.
     coming_duties: Weak<Mutex<ComingDuties>>,
     tasks: Vec<JoinHandle<()>>,
 }
 
 impl OwnSigning {
-    /// Starts to do the duties of all validators whose key shares the signers have. Keystores are decrypted meanwhile. At
-    /// the first start with new shares it also does the slot in which they begin, since all nodes start then.
+    /// Starts performing the duties of all validators whose key shares the signers hold, while keystores are still being decrypted. On the
+    /// first start with new shares, this includes the slot in which they take effect, since all nodes start in that slot.
     pub(crate) fn start(
         backend: EngineBackend,
         chain: ChainClient,
@@ -116,12 +115,12 @@ impl OwnSigning {
         Arc::clone(&self.signers)
     }
 
-    /// Takes the chain's new head.
+    /// Passes the chain's new head to the built-in validator client.
     pub(crate) fn note_head(&self, head: &Head) {
         self.client.saw(client_head(head));
     }
 
-    /// Takes the duties of an epoch. Kinds of duties that the beacon node did not report stay as they were.
+    /// Sets an epoch's duties. Duty kinds that the beacon node did not report are left unchanged.
     pub(crate) fn set_duties(&self, resolved: &EpochDuties) {
         let duties = self.client.duties();
         let epoch = resolved.epoch;
@@ -175,7 +174,7 @@ impl OwnSigning {
         SyncDuty {
             pubkey: member.key.0,
             validator_index: member.validator,
-            // One seat of each subcommittee is enough to know where it contributes.
+            // One position per subcommittee is enough to determine where the validator contributes.
             validator_sync_committee_indices: member
                 .subcommittees
                 .iter()
@@ -185,8 +184,8 @@ impl OwnSigning {
     }
 }
 
-/// Follows the decryption of the node's keystores, shows its progress, and has the keeper take validators with a duty first.
-/// `use_new_shares` is called with each report of the progress.
+/// Tracks the decryption of the node's keystores, shows its progress, and has the keeper decrypt those of validators with upcoming duties
+/// first. `use_new_shares` is called on each progress report.
 async fn follow_decryption(
     shares: Arc<OwnShares>,
     signers: Arc<Signers>,
@@ -234,8 +233,9 @@ impl Drop for OwnSigning {
     }
 }
 
-/// The node's ledger as the validator client uses it: it repeats the engine's permits and records nothing. So the client signs nothing
-/// that the engine has held back. And if a lagging beacon node names the wrong attesters, they keep their votes for the right slot.
+/// The built-in validator client's view of the ledger, which only reissues the engine's permits and records nothing. So the client cannot
+/// sign anything that the engine has withheld. And if a lagging beacon node reports the wrong attesters, they can still attest in the right
+/// slot.
 #[derive(Debug)]
 struct ClientPermits {
     ledger: CustodyHandle,
@@ -258,7 +258,7 @@ impl Permits for ClientPermits {
     }
 }
 
-/// The node's clock as the validator client uses it.
+/// Adapts the node's clock for the built-in validator client.
 #[derive(Debug)]
 struct ClientClock(Clock);
 

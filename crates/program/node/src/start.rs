@@ -1,5 +1,5 @@
-//! Runs a node from its configuration. What an operator can correct is checked first, then the node waits for a beacon node,
-//! then all its parts start.
+//! Runs a node from its configuration. It first checks everything that the operator can fix, then waits for a beacon node, then starts all
+//! components.
 
 mod node;
 mod parts;
@@ -40,13 +40,13 @@ use crate::process::{OpenFiles, listen};
 use crate::restart::{RestartReason, RestartRequest};
 use crate::{Config, Error, graffiti, keymanager};
 
-/// The pause between two requests to a beacon node that does not answer yet.
+/// The delay between requests to a beacon node that is not responding yet at startup.
 const BEACON_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The pause between two log lines about a beacon node that does not answer yet.
+/// The interval between log lines about a beacon node that is not responding yet at startup.
 const BEACON_REMINDER: Duration = Duration::from_secs(60);
 
-/// Runs a node until the shutdown. `unconfined_reason` says why it shares the process of its keeper.
+/// Starts a node and runs it until shutdown. `unconfined_reason` is set if the node runs in its keeper's process.
 pub(crate) async fn start_and_run(
     config: Config,
     keeper: Link,
@@ -165,7 +165,7 @@ fn log_sandbox(unconfined_reason: Option<&UnconfinedReason>) {
     }
 }
 
-/// The address to open in a browser on this machine.
+/// Returns the dashboard URL to open in a browser on this machine.
 fn dashboard_url(mut address: SocketAddr) -> String {
     if address.ip().is_unspecified() {
         address.set_ip(if address.is_ipv4() {
@@ -177,16 +177,16 @@ fn dashboard_url(mut address: SocketAddr) -> String {
     format!("http://{address}/")
 }
 
-/// Begins to ask the router for the node's port, unless the operator has turned that off.
+/// Starts requesting a port mapping for the node's P2P port from the router, unless the operator has disabled that.
 pub fn map_port(config: &Config) -> net::PortMapping {
     let listen = peers::listen(&config.p2p_tcp_addresses, &config.p2p_udp_addresses);
     net::PortMapping::start(if config.p2p_port_mapping { &listen } else { &[] })
 }
 
-/// The first step of a start: checks what does not depend on the cluster.
+/// Checks the settings that do not depend on the cluster. This is the first step of startup.
 ///
 /// # Errors
-/// No node would start with these settings.
+/// The settings are invalid for any node.
 pub fn check_settings(config: &Config) -> Result<(), Error> {
     if let Some(text) = config.graffiti.as_deref() {
         graffiti::check(text)?;
@@ -238,7 +238,7 @@ struct Setup {
 }
 
 impl Setup {
-    /// A trial sends no alerts.
+    /// Reads, checks and binds everything that needs no beacon node. If `is_trial` is set (a dry run), no alerts are sent.
     async fn prepare(
         config: &Config,
         membership: Membership,
@@ -298,7 +298,7 @@ impl Setup {
     }
 }
 
-/// Waits until a beacon node of the cluster's chain answers, and returns the chain to follow. `None` at shutdown.
+/// Waits until a beacon node on the cluster's chain responds, and returns the chain to follow. Returns `None` on shutdown.
 async fn wait_for_beacon_node(
     beacon_nodes: &BeaconNodes,
     known: Option<&KnownChain>,

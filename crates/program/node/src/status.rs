@@ -1,4 +1,4 @@
-//! What the node's parts share with each other and with monitoring. The crate `diagnosis` draws the conclusions.
+//! The status that the node's components share with each other and with monitoring. The `diagnosis` crate turns it into findings.
 
 pub(crate) mod attempts;
 pub(crate) mod permissions;
@@ -22,17 +22,17 @@ use eth::Slot;
 use parking_lot::Mutex;
 use signer::Assignment;
 
-/// The state of a running node.
+/// The observed state of a running node, shared by its components and read by monitoring.
 pub(crate) struct Status {
     pub(crate) observations: Arc<Mutex<Observations>>,
-    /// What is kept of paid duties until their rewards are known.
+    /// Observations of recent rewarded duties, kept until their rewards are known.
     pub(crate) journal: Journal,
     pub(crate) earnings: Arc<Latest>,
     chain_validators: Mutex<Arc<Vec<Validator>>>,
 }
 
 impl Status {
-    /// The status of a node that starts now. `needed` is the number of other peers in a quorum.
+    /// Creates the status of a node that is starting now. `needed` is the number of other peers in a quorum.
     pub(crate) fn new(needed: usize, now: Time) -> Status {
         Status {
             observations: Arc::new(Mutex::new(Observations::new(needed, now))),
@@ -42,12 +42,12 @@ impl Status {
         }
     }
 
-    /// Changes the observations. Duties wait meanwhile, so `change` must not block, or use the status again.
+    /// Modifies the observations under a lock that duties also wait for, so `change` must not block or access the status again.
     pub(crate) fn update<T>(&self, change: impl FnOnce(&mut Observations) -> T) -> T {
         change(&mut self.observations.lock())
     }
 
-    /// Reads the observations, under the same rule.
+    /// Reads the observations under a lock that duties also wait for, so `read` must not block or access the status again.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Observations) -> T) -> T {
         read(&self.observations.lock())
     }
@@ -60,13 +60,13 @@ impl Status {
         self.update(|state| state.note_risk(risk, is_present));
     }
 
-    /// Replaces the result of a test for Gloas, and logs the gaps that are new.
+    /// Replaces the result of a Gloas readiness test, and logs any new gaps (readiness problems).
     pub(crate) fn note_gloas_gaps(&self, test: GloasTest, gaps: &[Gap]) {
         let previous = self.update(|state| state.gloas.replace(test, gaps));
         log_new_gaps(gaps, &previous);
     }
 
-    /// Takes the gaps that a real duty has shown.
+    /// Records the Gloas readiness problems that a real duty revealed, and logs any new ones.
     pub(crate) fn note_gloas_attempt(&self, component: Component, work: Work, slot: Slot, gaps: Vec<Gap>) {
         log_new_gaps(&gaps, &self.read(Observations::gloas_gaps));
         let fault = if gaps.is_empty() { None } else { Some(Fault::Gloas(gaps)) };

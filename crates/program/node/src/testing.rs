@@ -1,4 +1,4 @@
-//! What the tests of several modules need: a node's configuration, and a ledger in memory.
+//! Shared test helpers: a node's configuration, and an in-memory ledger.
 
 mod config;
 mod kills;
@@ -20,7 +20,7 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
     config::at(place)
 }
 
-/// For a part that never asks its keeper.
+/// Returns a keeper link for a component that never sends a request to its keeper.
 pub(crate) fn no_keeper() -> crate::keeper::link::Link {
     crate::keeper::link::Link::new(|_| panic!("the keeper is asked"))
 }
@@ -34,7 +34,7 @@ pub(crate) fn in_memory(validators: &[GroupKey]) -> Custody {
     Custody::start(ledger, clock, || Err::<Ledger<slashing::MemoryStore>, _>("it never closes"))
 }
 
-/// The request for a validator's first attestation.
+/// Builds a permit request for a validator's attestation with source epoch 0 and this target epoch.
 pub(crate) fn vote_request(key: GroupKey, target: u64) -> Request {
     use eth::{Epoch, Root, Slot};
     let what = slashing::Signable::Attestation { source: Epoch(0), target: Epoch(target) };
@@ -43,7 +43,7 @@ pub(crate) fn vote_request(key: GroupKey, target: u64) -> Request {
     Request { duty, items }
 }
 
-/// A validator's first attestation, as the ledger answers it.
+/// Requests a permit for a validator's attestation with source epoch 0. Returns the rejection code if the ledger refuses.
 pub(crate) async fn vote(
     ledger: &custody::CustodyHandle,
     key: GroupKey,

@@ -5,10 +5,10 @@ use std::time::Duration;
 use https::execution::Rpc;
 use telemetry::metrics::Metrics;
 
-/// The pause between requests for the execution client's version.
+/// The interval between requests for the execution client's version.
 const BETWEEN_VERSIONS: Duration = Duration::from_secs(600);
 
-/// Shows the version of the execution client, which may be updated while the node runs. Never returns.
+/// Polls the execution client's version for the metrics, since it may be upgraded while the node runs. Never returns.
 pub(crate) async fn watch_execution_node(url: Option<url::Url>, metrics: Metrics) {
     let Some(node) = url.map(Rpc) else { return std::future::pending().await };
     let mut ticks = tokio::time::interval(BETWEEN_VERSIONS);

@@ -1,4 +1,4 @@
-//! An input on its way to the writer: copied fast, encoded later.
+//! A cheap copy of an engine input, queued for the writer thread, which encodes it later.
 
 use bls::ShareIndex;
 use cluster::GroupKey;
@@ -17,19 +17,19 @@ use super::schema::{Bytes, Line};
 use super::signature_mark::{MARK, mark, mark_own};
 use super::whole_block;
 
-/// The share number that a recorded set has, whoever sent it.
+/// The share index that every recorded set of partial signatures uses, regardless of its sender.
 const FIRST_SHARE: ShareIndex = ShareIndex::new(1).expect("1 is not 0");
 
-/// About the bytes of an input without what it lists.
+/// The estimated size of an input in bytes, excluding its list items.
 pub(super) const INPUT_BYTES: usize = 1 << 10;
 
-/// About the bytes of a signature or duty in a list, with what it is for.
+/// The estimated size in bytes of one signature or duty in a list, including its associated data.
 const ITEM_BYTES: usize = 512;
 
-/// The bytes of an aggregate of all committees.
+/// The size in bytes of an aggregate that covers all committees.
 const AGGREGATE_BYTES: usize = 17 << 10;
 
-/// About the bytes that a copy of the input keeps in memory.
+/// Estimates how many bytes of memory a copy of the input keeps alive.
 pub(super) fn size_of_copy(input: &Input) -> usize {
     let items = |count: usize| count * ITEM_BYTES;
     let listed = match input {
@@ -84,9 +84,9 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
     INPUT_BYTES + listed
 }
 
-/// A copy of an input.
+/// A copy of an engine input that is waiting to be encoded and written to the recording.
 pub(crate) enum InputCopy {
-    /// Small enough to be written as it is.
+    /// A small input, already converted to its recorded form.
     Line(Box<Line>),
     Consensus {
         from: PeerIndex,
@@ -139,7 +139,7 @@ impl InputCopy {
         }
     }
 
-    /// What is written.
+    /// Encodes the input as the line that is written to the recording.
     pub(super) fn line(self, codec: &Codec) -> Line {
         match self {
             InputCopy::Line(line) => *line,

@@ -1,13 +1,12 @@
-//! The recorder: the engine's inputs of the last minutes, so that a missed duty can be explained afterwards.
+//! Records the engine's inputs from the last few minutes, so that a missed duty can be explained afterwards.
 //!
 //! ```text
-//!   runtime ── a copy of each input ──► channel ──► writer: a line of JSON each, packed, in two files by turns
+//!   runtime ── a copy of each input ──► channel ──► writer: one JSON line each, compressed, in two rotating files
 //!                                                      │
 //!   phalanx replay ◄── a new engine gets the same inputs in the same order ◄──┘
 //! ```
 //!
-//! The recorder never delays a duty: what exceeds the allowance of its source is left out and counted. No input holds a
-//! secret.
+//! The recorder never delays a duty: an input that exceeds its source's quota is dropped and counted. No input contains a secret.
 //!
 //! **Never here:** anything that a duty waits for.
 //!
@@ -33,6 +32,6 @@ mod writer;
 pub use lines::Lines;
 pub use writer::{Recorder, RecorderConfig};
 
-/// The version of the format that is written: the first thing in every file. Format 2 is read, too: the same lines, not
-/// packed, and the whole lock in the header.
+/// The version of the recording format that is written, which comes first in every file. Format 2 can still be read. It has the same lines,
+/// uncompressed, and the whole cluster lock in its header.
 pub const FORMAT: u32 = 3;

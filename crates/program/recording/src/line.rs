@@ -1,4 +1,4 @@
-//! From inputs to their lines, and back.
+//! Converts between engine inputs and the lines of a recording.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,12 +36,12 @@ fn duty((slot, number): DutyName) -> Result<Duty, String> {
 }
 
 impl Line {
-    /// The line with the beacon node that it came from. A line that names none is of the first.
+    /// Tags the line with the beacon node that it came from. Lines from the first beacon node are left untagged.
     pub(super) fn of_beacon_node(self, BeaconNodeId(source): BeaconNodeId) -> Line {
         if source == 0 { self } else { Line::From { source, input: Box::new(self) } }
     }
 
-    /// The line of a small input. The large ones are encoded by the writer.
+    /// Converts a small input to its line. Large inputs are encoded by the writer instead.
     pub(super) fn of(input: &Input) -> Line {
         match input {
             Input::Resolved(duties) => Line::Resolved(Box::new(duties.into())),
@@ -164,7 +164,7 @@ impl Line {
         }
     }
 
-    /// The input that this line records. A permit comes back as the list of its validators, because only a ledger can make a
+    /// Decodes the input that this line records. A permit is returned as the list of its validators, because only a ledger can create a
     /// permit.
     pub(super) fn input(self, preset: Preset, codec: &Codec) -> Result<Recorded, String> {
         let (named, line) = match self {
@@ -359,14 +359,14 @@ impl Line {
     }
 }
 
-/// What a line records.
+/// The decoded content of a line in a recording.
 pub(super) enum Recorded {
     Input(Input),
-    /// The ledger granted the duty to these validators.
+    /// The ledger granted a permit for the duty to these validators.
     Permit(Duty, Vec<GroupKey>),
 }
 
-/// Decodes the block that a value has in blinded form.
+/// Decodes the full block for a value that contains it in blinded form.
 fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Arc<Proposal>, String> {
     let Content::Proposer { proposal, .. } = &value.content else {
         return Err("a block is attached to a value that is not a block".to_owned());
@@ -374,7 +374,8 @@ fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Ar
     whole_block::restore(proposal, ssz.0, blob_bytes).map(Arc::new)
 }
 
-/// Only a refusal's code is recorded. The engine distinguishes storage failures and expired key shares from all other refusals.
+/// Recreates a ledger rejection from its code, which is all that is recorded. The engine only distinguishes storage failures and expired
+/// key shares from all other rejections.
 fn rejection(code: &str) -> Rejection {
     match code {
         "store_failed" | "ledger_closed" => Rejection::LedgerClosed,

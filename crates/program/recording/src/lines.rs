@@ -1,4 +1,4 @@
-//! Reading a recording line by line, packed or not, also while it is being written.
+//! Reads a recording line by line, whether compressed or not, even while it is still being written.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -6,26 +6,26 @@ use std::path::Path;
 
 use zstd::stream::raw::{Decoder, InBuffer, Operation, OutBuffer};
 
-/// Bytes that are read, and unpacked, at a time.
+/// The number of bytes that are read and decompressed at a time.
 const PIECE: usize = 64 << 10;
 
-/// Bytes of a line: more than the largest consensus message in hexadecimal. The writer leaves out what is longer.
+/// The maximum length of a line in bytes, more than the largest consensus message in hex. The writer drops longer lines.
 pub(super) const MAX_LINE: usize = 80 << 20;
 
-/// The lines of a recording. The iterator ends after the last complete line, and continues when more is written.
+/// An iterator over the lines of a recording. It returns `None` after the last complete line, and resumes when more is written.
 pub struct Lines {
     file: File,
-    /// What was read, and how much of it is unpacked.
+    /// The chunk last read from the file. `used` is how much of it has been decompressed.
     read: Vec<u8>,
     used: usize,
     unpacker: Unpacker,
-    /// Whether the unpacker may have more output without further input.
+    /// Whether the decompressor may have more output without further input.
     has_more: bool,
     text: Text,
 }
 
 enum Unpacker {
-    /// Nothing is read yet. The first byte shows the format.
+    /// Nothing has been read yet. The first byte identifies the format.
     Unknown,
     /// Format 2 is plain text.
     Plain,
@@ -33,7 +33,7 @@ enum Unpacker {
 }
 
 impl Lines {
-    /// Begins to read.
+    /// Opens a recording for reading.
     ///
     /// # Errors
     /// The file cannot be opened.
@@ -44,7 +44,7 @@ impl Lines {
         Ok(Lines { file, read, used: 0, unpacker: Unpacker::Unknown, has_more: false, text })
     }
 
-    /// Reads and unpacks a piece; false when there is nothing more for now.
+    /// Reads and decompresses one chunk. Returns false if no more data is available yet.
     fn advance(&mut self) -> io::Result<bool> {
         if self.used == self.read.len() && !self.has_more {
             self.read.resize(PIECE, 0);
@@ -96,13 +96,13 @@ impl Iterator for Lines {
     }
 }
 
-/// Unpacked bytes that have not been given away.
+/// A buffer of decompressed bytes that have not been returned as lines yet.
 #[derive(Default)]
 struct Text {
     bytes: Vec<u8>,
-    /// Where the next line begins.
+    /// The offset at which the next line starts.
     begin: usize,
-    /// Up to where the bytes have been searched for the end of that line.
+    /// The offset up to which the buffer has been searched for the end of the next line.
     searched: usize,
 }
 

@@ -1,7 +1,7 @@
-//! How many bytes of inputs the recorder takes from each peer, and from the node itself.
+//! Limits how many bytes of inputs the recorder accepts from each peer, and from the node itself.
 //!
-//! Inputs are recorded before the engine judges them. Without a limit for each peer, one could fill the memory while the disk is
-//! slow, keep the ledger's disk busy, and push everything else out of the recordings within seconds.
+//! Inputs are recorded before the engine validates them. Without a per-peer limit, one peer could fill the memory while the disk is slow,
+//! keep the ledger's disk busy, and push everything else out of the recordings within seconds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use duty::Time;
 use qbft::PeerIndex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Bytes of one source that may wait for the writer. It is also the most that a peer may send at once: three messages with the
-/// largest blocks.
+/// The maximum number of bytes from one source that may be queued for the writer. This is also a peer's burst limit, enough for three
+/// messages with the largest blocks.
 pub(super) const WAITING_BYTES: usize = 32 << 20;
 
-/// Bytes of a peer that are recorded for each slot in the long run.
+/// The sustained rate at which one peer's inputs are recorded, in bytes per slot.
 pub(super) const BYTES_PER_SLOT: usize = 4 << 20;
 
-/// The allowances of all sources. `None` stands for the node itself.
+/// The recording quota of each input source. The key `None` is the node itself.
 pub(super) struct Quotas {
     slot_ns: i64,
     sources: BTreeMap<Option<PeerIndex>, Quota>,
@@ -25,7 +25,7 @@ pub(super) struct Quotas {
 
 struct Quota {
     waiting: Arc<Semaphore>,
-    /// When all that the peer has sent would be paid for at [`BYTES_PER_SLOT`].
+    /// The rate limiter's state: the time by which everything that the peer has sent would have drained at [`BYTES_PER_SLOT`].
     paid_at: Time,
 }
 
@@ -34,7 +34,8 @@ impl Quotas {
         Quotas { slot_ns, sources: BTreeMap::new() }
     }
 
-    /// Takes these bytes from the source's allowance, if it has them. They count as waiting until the permit is dropped.
+    /// Reserves `bytes` from the source's quota, or returns `None` if that would exceed it. The bytes count as queued until the permit is
+    /// dropped.
     pub(super) fn take(
         &mut self,
         from: Option<PeerIndex>,

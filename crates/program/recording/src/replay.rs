@@ -1,4 +1,4 @@
-//! Replays a recording: feeds a new engine the inputs that a node's engine got.
+//! Replays a recording by feeding a new engine the inputs that the node's engine received.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,50 +30,50 @@ pub enum ReplayError {
     /// A file cannot be read.
     #[error("cannot read {}: {cause}", path.display())]
     Read {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying I/O error.
         cause: std::io::Error,
     },
-    /// A line is damaged, or of another program.
+    /// A line is corrupt, or was written by another program.
     #[error("{} line {line}: {why}", path.display())]
     Line {
-        /// The file.
+        /// The path of the recording.
         path: PathBuf,
-        /// Which line, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong with it.
+        /// Why the line is invalid.
         why: String,
     },
-    /// The recording is of another version's format.
+    /// The recording uses an unsupported format version.
     #[error("{} uses format {found}, but this version reads formats 2 to {FORMAT}: replay it with the version that wrote it", path.display())]
     Format {
-        /// The file.
+        /// The path of the recording.
         path: PathBuf,
-        /// Its format.
+        /// The format version found in the file.
         found: u32,
     },
 }
 
-/// One input and what the engine made of it.
+/// One step of a replay: an input, and the outputs that the engine produced for it.
 pub struct Step<'a> {
-    /// When it came.
+    /// When the input arrived.
     pub at: Time,
-    /// The input in one line.
+    /// A one-line description of the input.
     pub input: String,
-    /// Inputs that the recorder had to leave out before this one.
+    /// The number of inputs that the recorder dropped before this one.
     pub lost: u64,
-    /// What came out.
+    /// The engine's outputs for this input.
     pub outputs: &'a [Output],
-    /// Whether the step only belongs to the exchange of statuses: one has come that says nothing new, or it was time to send them.
+    /// True if the step is only routine status traffic: an unchanged status arrived from a peer, or it was time to send this node's own.
     pub is_routine: bool,
     /// Whether the cluster is known to use the fast protocol.
     pub is_fast: bool,
-    /// The chain.
+    /// The chain's configuration.
     pub spec: &'a Spec,
 }
 
-/// The recordings of a directory, or the one file itself, the oldest first.
+/// Returns the recordings in the directory `path`, oldest first, or just `path` if it is a file.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -84,10 +84,10 @@ pub fn files(path: &Path) -> Result<Vec<PathBuf>, ReplayError> {
     recordings(path).map_err(|cause| ReplayError::Read { path: path.to_owned(), cause })
 }
 
-/// Replays one recording and shows each step. A file that ends in the middle is no error: the node was stopped.
+/// Replays one recording, calling `show` for each step. A truncated file is not an error, since it just means that the node was stopped.
 ///
 /// # Errors
-/// The file cannot be read, a line is damaged, or it is of another version.
+/// The file cannot be read, has a corrupt line, or uses an unsupported format version.
 pub fn replay(path: &Path, mut show: impl FnMut(&Step<'_>)) -> Result<(), ReplayError> {
     let damaged = |line, why: String| ReplayError::Line { path: path.to_owned(), line, why };
     let failed = |line, cause: io::Error| match cause.kind() {
@@ -123,7 +123,7 @@ fn header(path: &Path, line: &[u8]) -> Result<Header, ReplayError> {
     }
 }
 
-/// The cluster that a header describes.
+/// The cluster's peers, threshold and validators, as read from a recording's header.
 struct Members {
     peers: Vec<NodePublicKey>,
     threshold: usize,
@@ -156,14 +156,14 @@ impl Members {
     }
 }
 
-/// The engine that gets the recorded inputs.
+/// The engine that receives the recorded inputs, with the state needed to replay them.
 struct Actor {
     engine: Engine,
     codec: Codec,
     spec: Arc<Spec>,
-    /// What the ledger was asked for.
+    /// The engine's permit request to the ledger for each duty.
     requests: BTreeMap<Duty, Request>,
-    /// The latest status of each connected peer, as it is shown.
+    /// The latest status from each connected peer, formatted for display.
     statuses: BTreeMap<PeerIndex, String>,
     is_fast: bool,
     has_several_beacon_nodes: bool,
@@ -250,7 +250,7 @@ impl Actor {
         Ok(())
     }
 
-    /// Whether the input is a status that says the same as the last one on that connection.
+    /// Returns true if the input is a peer status identical to the previous one on that connection.
     fn repeats_status(&mut self, input: &Input, shown: &str) -> bool {
         match input {
             Input::Message { from, message: PeerMessage::Status(_) } => {
@@ -265,8 +265,8 @@ impl Actor {
     }
 }
 
-/// Recreates a recorded permit. Only a ledger can make a permit, so a ledger in memory is prepared to grant and refuse the same
-/// validators. No key share signs for its permits.
+/// Recreates a recorded permit. Only a ledger can create a permit, so an in-memory ledger is set up to grant and refuse the same
+/// validators. Its permits are never used to sign.
 fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result<Permit, Rejection> {
     let Some(request) = request else { return Err(Rejection::LedgerClosed) };
     let closed = |_| Rejection::LedgerClosed;
@@ -284,7 +284,7 @@ fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result
     ledger.permit(request)
 }
 
-/// The beacon node that the input comes from, if it names one.
+/// Returns the beacon node that the input came from, if the input identifies one.
 fn source_of(input: &Input) -> Option<BeaconNodeId> {
     match input {
         Input::Head { source, .. }
@@ -297,7 +297,7 @@ fn source_of(input: &Input) -> Option<BeaconNodeId> {
     }
 }
 
-/// The input in one line.
+/// Formats the input as a single line.
 fn shown(input: &Input) -> String {
     match input {
         Input::Tick => "timer tick".to_owned(),
@@ -466,7 +466,7 @@ fn shown(input: &Input) -> String {
     }
 }
 
-/// A message of the fast protocol in one line. `route` says where it comes from or goes to.
+/// Formats a fast protocol message as a single line. `route` describes its sender or recipient.
 pub fn shown_message(message: &PeerMessage, route: &str) -> String {
     let what = match message {
         PeerMessage::Status(PeerStatus { votes_from, failed, needs_full_blocks, .. }) => {

@@ -1,8 +1,8 @@
-//! What a recording says, in JSON: a header, then a line for each input. Peers' messages and values are the wire's bytes,
-//! blocks and aggregates are SSZ, in hexadecimal.
+//! The JSON schema of a recording: a header, then one line per input. Peer messages and values are stored as hex wire bytes, and blocks and
+//! aggregates as hex SSZ.
 //!
-//! These names and the Beacon API's are in files on many disks. They do not follow names in other crates, and every line
-//! that a release ever wrote must still be read: what is new gets a default, what is gone stays readable.
+//! These field names, and the Beacon API's, appear in existing recordings, so they do not follow renames in other crates. Every line that
+//! any release has written must stay readable: give new fields a default, and keep parsing removed ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use eth::{
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// The first line: the engine whose inputs follow.
+/// The first line of a recording, which describes the engine whose inputs follow.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Header {
     pub(super) format: u32,
@@ -26,33 +26,34 @@ pub(super) struct Header {
     pub(super) takes_builders: bool,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) min_bid_gwei: u64,
-    /// Whether the engine trusted its ledger at once: a file that begins while the node runs has an engine that has asked
-    /// its peers already.
+    /// Whether the engine trusted its ledger immediately. This is true for a file started while the node was running, since its engine had
+    /// already queried its peers.
     #[serde(default)]
     pub(super) trusts_ledger: bool,
-    /// The epochs of a doppelganger check that had not ended when the file began.
+    /// The length in epochs of a doppelganger check that had not finished when the file was started.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) doppelganger_epochs: u64,
-    /// Whether that check follows a restore.
+    /// Whether the doppelganger check follows a restore from a backup.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_restored: bool,
-    /// The newest protocol that the engine speaks. Recordings of releases before the fast protocol lack this field and the next.
+    /// The newest protocol that the engine supports. This field and `needs_full_blocks` are missing in recordings from before the fast
+    /// protocol.
     #[serde(default = "charon", skip_serializing_if = "is_charon", with = "ProtocolNames")]
     pub(super) protocol: Protocol,
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) needs_full_blocks: bool,
-    /// Recordings of releases that took the first answer of any beacon node lack this field.
+    /// The engine's beacon node rules. Missing in recordings from releases that used the first response from any beacon node.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) beacon_nodes: BeaconNodes,
     /// When the engine started, nanoseconds since genesis.
     pub(super) began_ns: i64,
-    /// The number of the first job after this line.
+    /// The ID of the first job that the engine starts after the header.
     pub(super) next_job: u64,
     pub(super) genesis: Genesis,
     pub(super) spec: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cluster: Option<Cluster>,
-    /// In place of `cluster` in format 2: the whole lock.
+    /// The whole cluster lock, which format 2 stores instead of `cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lock: Option<Box<RawValue>>,
 }
@@ -74,7 +75,7 @@ fn is_charon(protocol: &Protocol) -> bool {
     *protocol == Protocol::Charon
 }
 
-/// The engine's [`BeaconRules`].
+/// The recorded form of the engine's [`BeaconRules`].
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct BeaconNodes {
     roles: Vec<RoleName>,
@@ -113,22 +114,22 @@ impl BeaconNodes {
     }
 }
 
-/// What an engine has to know of its cluster.
+/// The cluster parameters that are needed to recreate the engine for a replay.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Cluster {
     /// The nodes' public keys, by operator.
     pub(super) peers: Vec<Bytes>,
     pub(super) threshold: usize,
-    /// With their fee recipients.
+    /// Each validator's public key and fee recipient.
     pub(super) validators: Vec<(PublicKeyBytes, Address)>,
 }
 
-/// Each further line: an input, and when it came.
+/// A line after the header: one input, and when it arrived.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Entry {
-    /// Nanoseconds since genesis.
+    /// When the input arrived, in nanoseconds since genesis.
     pub(super) at: i64,
-    /// Inputs left out before this one.
+    /// The number of inputs that the recorder dropped before this one.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) lost: u64,
     pub(super) input: Line,
@@ -138,17 +139,17 @@ fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
     *number == N::default()
 }
 
-/// A byte string.
+/// A byte string, serialized as hex.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Bytes(#[serde(with = "const_hex")] pub(crate) Vec<u8>);
 
-/// A duty: its slot, and the number of its kind.
+/// The recorded form of a duty: its slot, and the numeric code of its kind.
 pub(super) type DutyName = (Slot, u8);
 
-/// A validator, its fee recipient, and the former ones with their last epochs.
+/// A validator's public key, its fee recipient, and its previous fee recipients with their last epochs.
 pub(super) type Recipients = (PublicKeyBytes, Address, Vec<(Address, Epoch)>);
 
-/// One input.
+/// The recorded form of one engine input.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Line {
@@ -176,14 +177,15 @@ pub(crate) enum Line {
         consensus_gwei: Option<u64>,
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
-        /// The block with its payload, if the value has it blinded, and how many bytes of blobs and proofs are left out at its end.
+        /// If the value is a blinded block: the full block with its payload, and the number of trailing bytes of blobs and proofs that were
+        /// omitted.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         whole_block: Option<(Bytes, usize)>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         committed_by_parent: Option<eth::Hash32>,
     },
-    /// An input from another beacon node than the first, a failed request that has named its beacon node, or a consensus message that
-    /// another peer than its signer delivered.
+    /// Wraps an input with its source. Used for an input from any beacon node but the first, a failed request that identifies its beacon
+    /// node, or a consensus message delivered by a peer other than its signer.
     From {
         source: u8,
         input: Box<Line>,
@@ -194,9 +196,9 @@ pub(crate) enum Line {
     },
     WallTime(i64),
     FetchFailed(DutyName),
-    /// A sync status that admits nothing.
+    /// The head slot from a beacon node's sync status that reports no problems.
     HeadSlot(Slot),
-    /// Any other sync status.
+    /// A beacon node's sync status that reports that it is syncing or has no working execution client.
     SyncStatus {
         head_slot: Slot,
         #[serde(default, skip_serializing_if = "is_false")]
@@ -205,7 +207,7 @@ pub(crate) enum Line {
         no_execution: bool,
     },
     SyncStatusFailed,
-    /// The letters of the consensus client and of the execution client.
+    /// The two-letter codes of a beacon node's consensus client and execution client.
     Clients(Option<String>, Option<String>),
     #[serde(rename = "surveyed")]
     CheckpointsPolled {
@@ -222,13 +224,13 @@ pub(crate) enum Line {
         duty: DutyName,
         block: Root,
         known: bool,
-        /// Set in place of `known` for an unverified block. Older recordings lack this field and the next.
+        /// Set instead of `known` for a block that is not verified yet. This field and `of_slot` are missing in older recordings.
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
-        /// Whether a known block is of the duty's own slot.
+        /// Whether a known block is from the duty's own slot.
         #[serde(default, skip_serializing_if = "is_false")]
         of_slot: bool,
-        /// This and the next are those of [`duty::BlockPosition`].
+        /// This field and `checkpoint` record the fields of the same name in [`duty::BlockPosition`].
         #[serde(default, skip_serializing_if = "is_zero")]
         later_blocks: u8,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -240,19 +242,20 @@ pub(crate) enum Line {
         assignments: Vec<(PublicKeyBytes, SubcommitteeIndex)>,
         accepted: bool,
     },
-    /// A consensus message in Charon's encoding, which has all values that it names.
+    /// A consensus message in Charon's encoding, which embeds all values that the message refers to.
     Consensus(Bytes),
-    /// Any other consensus message: in the encoding of the fast protocol, and beside it the values that came with it.
+    /// A consensus message that Charon's encoding cannot represent. Stored in the fast protocol's encoding, with the values that came with
+    /// it.
     Vote {
         vote: Bytes,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         values: Vec<Bytes>,
     },
-    /// A peer and its status. Each peer sends one every second, so the line has no names.
+    /// A peer's index and its status message. Each peer sends one every second, so the fields are unnamed to save space.
     Status(u8, Bytes),
-    /// A peer and the report of its beacon nodes.
+    /// A peer's index and its report on its beacon nodes.
     BeaconReport(u8, Bytes),
-    /// Any other message of the fast protocol.
+    /// A fast protocol message that has no variant of its own.
     Message {
         from: u8,
         message: Bytes,
@@ -260,8 +263,8 @@ pub(crate) enum Line {
     Partials {
         from: u8,
         set: Bytes,
-        /// Since format 3: what stands for each signature, in the order of the validators' keys. The set is then as the
-        /// first peer would send it, with zeros for signatures: so it is the same for all peers, and packed once.
+        /// Since format 3: the short hash (mark) that replaces each signature, in validator key order. `set` is then encoded as the first
+        /// peer would send it, with zeroed signatures, so that it is identical for all peers and compresses well.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         marks: Option<Bytes>,
     },
@@ -275,7 +278,8 @@ pub(crate) enum Line {
     PeerClock {
         peer: u8,
         ahead_ns: i64,
-        /// Older recordings lack this field and the next, and have the doubt added to `ahead_ns`.
+        /// The clock sample's margin of error. This field and `wall_ahead_ns` are missing in older recordings, which add the margin to
+        /// `ahead_ns`.
         #[serde(default, skip_serializing_if = "is_zero")]
         doubt_ns: i64,
         #[serde(default, skip_serializing_if = "is_zero")]
@@ -331,10 +335,10 @@ fn is_false(flag: &bool) -> bool {
     !flag
 }
 
-/// A watermark: source and target epochs of an attestation, slot of a block.
+/// A recorded watermark: the source and target epochs of an attestation, and the slot of a block.
 pub(super) type Mark = (Option<(Epoch, Epoch)>, Option<Slot>);
 
-/// What the ledger granted; the rest of the request it refused.
+/// The validators that the ledger granted a permit for. It refused the others in the request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Granted(pub(crate) Vec<PublicKeyBytes>);
 
@@ -350,7 +354,7 @@ pub(crate) struct Duties {
     pub(super) validators: Vec<(ValidatorIndex, PublicKeyBytes)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) payload_committee: Vec<(Slot, PublicKeyBytes, ValidatorIndex)>,
-    /// Kinds of duties, by their numbers.
+    /// The duty kinds that the beacon node did not report, as numeric codes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) unknown: Vec<u8>,
 }
@@ -366,12 +370,12 @@ struct HeadNames {
     previous_dependent_root: Root,
     #[serde(rename = "current")]
     current_dependent_root: Root,
-    /// Not in older recordings, whose engine took every head for verified.
+    /// Whether the head is optimistic. Missing in older recordings, whose engine treated every head as verified.
     #[serde(rename = "optimistic", default, skip_serializing_if = "is_false")]
     is_optimistic: bool,
 }
 
-/// The fields have names, but older recordings have them in this order without.
+/// The recorded form of a validator client's query. Older recordings store the fields unnamed, in this order.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "ClientQuery")]
 enum QueryNames {
@@ -434,7 +438,7 @@ enum QueryNames {
     },
 }
 
-/// A submission.
+/// The recorded form of a validator client's submission.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SubmissionLine {

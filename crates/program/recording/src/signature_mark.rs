@@ -1,13 +1,13 @@
-//! A recording has a mark of 8 bytes in place of a partial signature.
+//! Replaces each partial signature in a recording with an 8-byte hash, called its *mark*.
 //!
-//! There are thousands of signatures a minute, and they cannot be compressed. The engine only asks whether two are the same.
-//! Whether they are valid is an input of its own.
+//! There are thousands of signatures a minute, and they cannot be compressed. The engine only compares them for equality. Whether they are
+//! valid is a separate input.
 
 use duty::Submission;
 use eth::SignatureBytes;
 use sha2::{Digest, Sha256};
 
-/// The length of a mark.
+/// The length in bytes of a mark, the truncated hash that replaces a signature in a recording.
 pub(super) const MARK: usize = 8;
 
 pub(super) fn mark(signature: &SignatureBytes) -> [u8; MARK] {
@@ -15,7 +15,7 @@ pub(super) fn mark(signature: &SignatureBytes) -> [u8; MARK] {
     *hash.first_chunk().expect("a hash has 32 bytes")
 }
 
-/// What the engine sees of the signature in a replay.
+/// Pads a signature's mark (its truncated hash) into the placeholder signature that the engine sees in a replay.
 pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
     let mut bytes = [0; 96];
     bytes[..MARK].copy_from_slice(&mark);

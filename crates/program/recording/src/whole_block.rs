@@ -1,14 +1,14 @@
-//! Records the whole block behind a blinded one without its blobs and their proofs.
+//! Records the full block behind a blinded one, without its blobs and their proofs.
 //!
-//! The engine never reads them, and packing megabytes would take a processor just while the block is being signed and published. They are
-//! the end of the block's SSZ, so a replay puts zeros in their place.
+//! The engine never reads those, and compressing megabytes would use up a CPU just as the block is being signed and published. They come
+//! last in the block's SSZ, so a replay fills them in with zeros.
 
 use eth::{Fork, Proposal};
 
-/// The most bytes of blobs and proofs that a replay restores. No beacon node may return a larger block.
+/// The maximum size in bytes of the blobs and proofs that a replay restores. No beacon node may return a larger block.
 const MOST_BLOB_BYTES: usize = 128 << 20;
 
-/// The block's SSZ up to its proofs, and the number of bytes that follow.
+/// Returns the block's SSZ up to its blob proofs, and the number of bytes that follow.
 pub(super) fn cut(block: &Proposal) -> (&[u8], usize) {
     let ssz = block.to_ssz();
     // The SSZ begins with the offsets of the block, from Gloas on of the payload envelope, and of the proofs.
@@ -18,7 +18,7 @@ pub(super) fn cut(block: &Proposal) -> (&[u8], usize) {
     (kept, left_out.len())
 }
 
-/// Decodes what [`cut`] has returned for the block whose blinded form is given.
+/// Rebuilds a full block from the output of [`cut`] and the block's blinded form, with zeros for the omitted blobs and proofs.
 pub(super) fn restore(blinded: &Proposal, mut ssz: Vec<u8>, blob_bytes: usize) -> Result<Proposal, String> {
     if blob_bytes > MOST_BLOB_BYTES {
         return Err(format!("it has a block with {blob_bytes} bytes of blobs"));

@@ -1,4 +1,4 @@
-//! Writing inputs into files that take turns.
+//! Writes the engine's inputs to rotating, compressed files.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -25,34 +25,34 @@ use super::lines::MAX_LINE;
 use super::quota::{Quotas, WAITING_BYTES};
 use super::schema::{BeaconNodes, Bytes, Cluster, Entry, Header, Line};
 
-/// Bytes after which the next file begins, whatever the time.
+/// The file size in bytes at which a recording is rotated, regardless of its age.
 const MAX_FILE_BYTES: u64 = 64 << 20;
 
-/// Files that are kept: the one being written, and those before it.
+/// The number of recording files to keep, including the one being written.
 const FILES: usize = 2;
 
-/// The pause between two flushes, and so the part of its recording that a killed node may lose.
+/// The interval between flushes, and so the amount of its recording that a killed node may lose.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long the writer lets inputs gather. Waking for each input would take the processor from the duty that the input belongs to.
+/// How long the writer waits for more inputs to batch up. Waking for each input would take CPU time from the duty that it belongs to.
 const GATHERING: Duration = Duration::from_millis(250);
 
-/// The compression level of zstd. Higher ones gain nothing, because the lines consist of signatures and of repeats far apart.
+/// The zstd compression level. Higher levels gain nothing, because the lines consist of signatures and widely spaced repeats.
 const LEVEL: i32 = 1;
 
-/// The compression window, as a power of two of bytes. Writer and reader each need that much memory. Most inputs repeat within a
-/// slot, because all peers send the same values.
+/// The base-2 logarithm of the compression window's size in bytes. The writer and the reader each need that much memory. Most inputs repeat
+/// within a slot, because all peers send the same values.
 const WINDOW_LOG: u32 = 22;
 
-/// A line of this many bytes has a block with blobs or many transactions in it. A few such lines fill the whole window, which the
-/// other lines of a small cluster take hours to do.
+/// The length in bytes from which a line counts as large, which means that it holds a block with blobs or many transactions. A few such
+/// lines fill the whole compression window, which takes a small cluster's other lines hours.
 const LARGE_LINE: usize = 512 << 10;
 
-/// What a recorder has to know.
+/// The recorder's settings, and the engine configuration that it writes to each file's header.
 pub struct RecorderConfig {
     /// The node's directory.
     pub data: DataDirectory,
-    /// How long a file is written.
+    /// How many minutes each file covers before it is rotated. 0 disables recording.
     pub minutes: u64,
     /// The version of this program.
     pub version: String,
@@ -60,17 +60,17 @@ pub struct RecorderConfig {
     pub me: PeerIndex,
     /// Whether the operator accepts blocks from builders.
     pub takes_builders: bool,
-    /// The least that a builder's bid has to pay.
+    /// The minimum builder bid, in Gwei.
     pub min_bid_gwei: u64,
     /// Whether the engine trusts its ledger from the start.
     pub trusts_ledger: bool,
-    /// The epochs of the engine's doppelganger check, or zero.
+    /// The length of the engine's doppelganger check in epochs, or zero for none.
     pub doppelganger_epochs: u64,
-    /// Whether that check follows a restore.
+    /// Whether the doppelganger check follows a restore from a backup.
     pub is_restored: bool,
     /// The engine's rules. Only the protocol and the need for full blocks are recorded, since no operator can change the others.
     pub rules: ConsensusRules,
-    /// This node's beacon nodes.
+    /// The roles and agreement rules of this node's beacon nodes.
     pub beacon_nodes: BeaconRules,
     /// When the engine started.
     pub began: Time,
@@ -82,7 +82,7 @@ pub struct RecorderConfig {
     pub peers: Vec<cluster::NodePublicKey>,
 }
 
-/// The runtime's end of the recorder.
+/// The runtime's handle for recording inputs. It queues them for the writer thread without blocking.
 pub struct Recorder {
     sender: mpsc::Sender<Message>,
     quotas: Quotas,
@@ -95,7 +95,7 @@ enum Message {
         at: Time,
         next_job: u64,
         input: InputCopy,
-        /// Its part of the allowance of its source.
+        /// The input's reservation in its source's quota, released once the input is written.
         waiting: OwnedSemaphorePermit,
     },
     /// Write the inputs so far to the file.
@@ -103,12 +103,12 @@ enum Message {
 }
 
 impl Recorder {
-    /// Starts the writer; none when nothing is to be recorded.
+    /// Starts the writer thread. Returns `None` if recording is disabled.
     pub fn start(config: RecorderConfig) -> Option<Recorder> {
         if config.minutes == 0 {
             return None;
         }
-        // There is room for all that the allowances admit, so that no source displaces another.
+        // The channel has room for everything that the quotas admit, so that no source can crowd out another.
         let (sender, messages) = mpsc::channel(config.peers.len().max(1) * WAITING_BYTES / INPUT_BYTES);
         let quotas = Quotas::new(config.spec.slot_duration_ns());
         let lost = Arc::new(AtomicU64::new(0));
@@ -144,24 +144,24 @@ pub(super) struct Writer {
     directory: PathBuf,
     lost: Arc<AtomicU64>,
     file: Option<Open>,
-    /// After a failure nothing is tried before then.
+    /// After a write failure, the earliest time at which to start a new file.
     retry_at: Time,
-    /// What every new file begins with, so that it can be replayed by itself: the latest duties of each epoch, who is
-    /// connected, the clients of the beacon nodes, and what peers reported about themselves. The lines are compressed, since the duties
-    /// of a large cluster take megabytes.
+    /// The lines that every new file starts with, so that it can be replayed on its own: each epoch's latest duties, the connected peers,
+    /// the beacon nodes' clients, and what peers have reported about themselves. They are kept compressed, since a large cluster's duties
+    /// take megabytes.
     context: BTreeMap<String, Box<[u8]>>,
 }
 
 struct Open {
     output: Encoder<'static, File>,
     began: Time,
-    /// Its length when it was last flushed.
+    /// The file's length at the last flush.
     bytes: u64,
-    /// When the latest large line was written, if the window may still hold one.
+    /// When the latest large line was written, if the compression window may still hold one.
     large_line_at: Option<Time>,
 }
 
-/// Begins a frame of zstd at the end of the file.
+/// Starts a new zstd frame at the end of the file.
 fn begin_frame(file: File) -> io::Result<Encoder<'static, File>> {
     let mut output = Encoder::new(file, LEVEL)?;
     output.include_checksum(true)?;
@@ -171,8 +171,8 @@ fn begin_frame(file: File) -> io::Result<Encoder<'static, File>> {
 }
 
 impl Open {
-    /// Writes a line. A slot after the last large one no peer repeats it any more, so a new frame begins: that gives the memory
-    /// of the window back to the system.
+    /// Writes a line. One slot after the last large line, no peer will repeat it any more, so this starts a new frame to free the
+    /// compression window's memory.
     fn write(&mut self, line: &str, at: Time, slot_ns: i64) -> io::Result<()> {
         if self.large_line_at.take_if(|large| at.0 - large.0 >= slot_ns).is_some() {
             self.output.do_finish()?;
@@ -263,7 +263,7 @@ impl Writer {
         self.file.take().map_or(Ok(()), |file| file.output.finish().map(drop))
     }
 
-    /// Begins a file. One that cannot be begun leaves nothing: it would take the place of an older one that is whole.
+    /// Starts a new recording file. On failure the file is removed, because it would otherwise displace an older, complete one.
     fn begin(&mut self, at: Time, next_job: u64) -> io::Result<Open> {
         fs::create_dir_all(&self.directory)?;
         let path = self.directory.join(format!("{:020}.jsonl.zst", at.0.max(0)));
@@ -380,12 +380,12 @@ impl Writer {
     }
 }
 
-/// The next message; after a quiet time only when more have gathered.
+/// Receives the next message. If the channel was empty, waits for `GATHERING` after one arrives, so that more can batch up.
 fn next(messages: &mut mpsc::Receiver<Message>) -> Option<Message> {
     messages.try_recv().ok().or_else(|| messages.blocking_recv().inspect(|_| std::thread::sleep(GATHERING)))
 }
 
-/// The recordings in a directory, the oldest first.
+/// Returns the recordings in a directory, oldest first.
 pub(super) fn recordings(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = fs::read_dir(directory)?.filter_map(|entry| Some(entry.ok()?.path()));
     // Format 2 had no `.zst`.

@@ -1,11 +1,11 @@
-//! The backup of a node: one file with all that the node needs, which `age` and `tar` open too.
+//! Node backups. A backup is a single file with everything that the node needs, and can also be opened with `age` and `tar`.
 //!
 //! ```text
 //!   a node's files and ledger ──collect──► Backup ──seal──► file ──open──► Backup ──restore──► a new directory
 //! ```
 //!
-//! The archive has the files under the names of a node's directory, wherever the settings had put them. Of the slashing ledger it
-//! has the highest signatures and a promised handover. docs/operate/restore.md lists the content.
+//! The archive stores each file under its standard name in a node's directory, wherever the settings had put it. From the ledger, it stores
+//! only the watermarks and any promised handover. docs/operate/restore.md lists the contents.
 
 mod archive;
 mod collect;

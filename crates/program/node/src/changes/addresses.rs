@@ -18,10 +18,10 @@ use store::{cluster_files, directory, names};
 
 use crate::Config;
 
-/// The maximum size of the file of addresses.
+/// The maximum size of the peer address file.
 const MAX_BYTES: usize = 1 << 20;
 
-/// Addresses by the public key of a node.
+/// Peer addresses, keyed by node public key.
 type ByNode = BTreeMap<String, Vec<String>>;
 
 /// The address file. It overrides `--p2p-peers` after operators have been added, removed or replaced.
@@ -46,7 +46,7 @@ pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_cli(&config.p2p_peers, operators)
 }
 
-/// Writes the file of peer addresses for the next lock. No file is needed if the operators stay the same.
+/// Writes the peer address file for the next cluster lock. No file is needed if the operators stay the same.
 pub(super) fn prepare(
     config: &Config,
     lock: &Lock,
@@ -66,9 +66,9 @@ pub(super) fn prepare(
     directory::replace_file(&next_path(config), &json, 0o644)
 }
 
-/// Builds the JSON file of peer addresses for the next cluster lock. Returns `None` if the operators do not change.
+/// Builds the JSON peer address file for the next cluster lock. Returns `None` if the operators do not change.
 ///
-/// `fresh_addresses` take precedence over the addresses in the present file.
+/// `fresh_addresses` take precedence over the addresses in the current file.
 pub(super) fn next_file(
     config: &Config,
     lock: &Lock,
@@ -85,7 +85,7 @@ pub(super) fn next_file(
     Some(serde_json::to_vec_pretty(&new_file).expect("texts always make JSON"))
 }
 
-/// Returns the addresses of the lock's operators by node key. `is_next_lock` tells whether `lock` is the node's next lock.
+/// Returns the addresses of the lock's operators, keyed by node key. `is_next_lock` is true if `lock` is the node's next lock.
 pub(crate) fn by_node(config: &Config, lock: &Lock, is_next_lock: bool) -> ByNode {
     let operators = lock.operators().unwrap_or_default();
     // The next lock has its own file of addresses only if the change replaces or moves operators.
@@ -106,7 +106,7 @@ fn next_path(config: &Config) -> PathBuf {
 }
 
 impl AddressFile {
-    /// Reads the file of addresses. A missing or damaged file counts as empty, which does little harm because the peers also dial this
+    /// Reads the peer address file. A missing or corrupt file is treated as empty, which does little harm because the peers also dial this
     /// node.
     fn read(path: &Path) -> AddressFile {
         let json = cluster_files::read("addresses", path, "", MAX_BYTES);

@@ -1,18 +1,18 @@
-//! Applies the cluster's list of builders. The list comes from a suggestion or from the peers' reports.
+//! Applies the cluster's builder list, which comes from an approved suggestion or from the peers' reports.
 
 use cluster::builders::{Builder, BuilderList};
 use reconfiguration::builders::{BuilderReport, PeerReports};
 
 use super::context::Context;
 
-/// Returns what this node tells its peers about its builders.
+/// Returns the builder configuration that this node reports to its peers.
 pub(super) fn own_report(context: &Context) -> BuilderReport {
     let builders = &context.chain.config.builders;
     BuilderReport::new(builders.list(), &builders.own)
 }
 
-/// Adopts a newer list of builders if enough peers report it. Then updates two facts in the status: which peers use different builders, and
-/// whether the node wants builders but has none.
+/// Adopts a newer builder list if enough peers report it. Then records in the status which peers use different builders, and whether the
+/// node wants builders but has none.
 pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(), store::Error> {
     let builders = &context.chain.config.builders;
     let present_list = builders.list();
@@ -31,8 +31,7 @@ pub(super) fn follow_peers(context: &Context, reports: &PeerReports) -> Result<(
     Ok(())
 }
 
-/// Stores the list of builders that the operators have agreed on. The node uses this list from now on. Does nothing unless the list is
-/// newer than the node's current list.
+/// Stores and activates the builder list that the operators have agreed on. Does nothing unless it is newer than the current list.
 pub(super) fn adopt(context: &Context, list: &BuilderList) -> Result<(), store::Error> {
     let builders = &context.chain.config.builders;
     if *list <= builders.list() {

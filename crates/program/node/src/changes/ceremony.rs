@@ -24,17 +24,17 @@ use super::addresses;
 use super::context::Context;
 use crate::keeper::protection;
 
-/// The pause before the node resumes a ceremony after an error.
+/// The delay before the node resumes a ceremony after an error.
 const RETRY: Duration = Duration::from_secs(30);
 
 const NEEDS_NO_CEREMONY: &str = "this change does not need a key ceremony";
 
 const DOPPELGANGER_CHECK_IS_RUNNING: &str = "its doppelganger check is still running";
 
-/// How a ceremony ends without a lock for this node.
+/// The outcome of a ceremony that ends without giving this node a new cluster lock.
 pub(super) enum Ended {
-    /// This operator has helped to make the new shares, and leaves the cluster. The field is the last epoch in which the old shares may
-    /// sign. The field is `None` if the ledger has stored no such epoch, or if the ledger could not be queried.
+    /// This operator helped create the new key shares and is leaving the cluster. Holds the last epoch in which the old shares may sign, or
+    /// `None` if the ledger has no such epoch or could not be queried.
     Left(Option<Epoch>),
     /// No operator has new key shares, so the old shares stay in use.
     Failed,
@@ -42,7 +42,7 @@ pub(super) enum Ended {
 
 /// How a successful ceremony ends for this node.
 enum Finished {
-    /// This node has the new lock.
+    /// The ceremony gave this node the new cluster lock.
     NewLock,
     /// This operator leaves the cluster, and so gets no new lock. The field is the last epoch of the old key shares, as in [`Ended::Left`].
     Left(Option<Epoch>),
@@ -50,7 +50,7 @@ enum Finished {
 
 /// The result of one run of the ceremony task.
 enum Outcome {
-    /// This node has the new lock.
+    /// The ceremony gave this node the new cluster lock.
     NewLock,
     /// The ceremony can resume after an error, and another attempt is scheduled.
     Retry,
@@ -72,13 +72,13 @@ pub(super) struct Ceremony {
 
 struct Running {
     task: AbortOnDropHandle<Result<Finished, setup::Error>>,
-    /// Whether the task was started with a copy of the new lock from another operator.
+    /// True if the task was started with a new cluster lock that the operator had copied manually from a peer.
     was_lock_copied_by_hand: bool,
 }
 
 impl Ceremony {
-    /// Creates this node's ceremony state. If the data directory names a suggestion whose ceremony has begun, spawns a task that watches
-    /// the ceremony's deadline.
+    /// Creates this node's ceremony state. If the data directory shows that a ceremony has already started, spawns a task that watches its
+    /// deadline.
     pub(super) fn new(context: Arc<Context>) -> Ceremony {
         let suggestion = context.lock_rotation().suggestion();
         let is_called_off = CancellationToken::new();
@@ -171,11 +171,11 @@ impl Ceremony {
         None
     }
 
-    /// Checks on the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
-    /// ceremony goes on, and also once the node has the new lock.
+    /// Polls the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
+    /// ceremony is running, and also once the node has the new lock.
     ///
-    /// The operator can copy the new lock from a peer by hand. The task looks for that copy only when the task starts. So if the copy
-    /// appears later, this function aborts the task.
+    /// The operator can copy the new lock from a peer manually. The task only checks for that copy when it starts, so this function aborts
+    /// the task if the copy appears later.
     fn poll_task(&mut self, was_lock_copied_by_hand: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
         let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
@@ -263,7 +263,7 @@ async fn take_part(
     let subprotocol =
         InSubprotocol { subprotocol: context.subprotocol(ceremony::subprotocol_name(id)), call_off };
     let mut report = |progress| show_progress(id, &progress, &status_text);
-    // The pause token is never cancelled: the caller pauses by aborting this task.
+    // This token is never cancelled: the caller suspends the ceremony by aborting this task instead.
     let never_cancelled = CancellationToken::new();
     let outcome = ceremony::in_subprotocol(options, subprotocol, &mut report, never_cancelled).await?;
     let has_new_lock = outcome.is_some();
@@ -274,13 +274,13 @@ async fn take_part(
     Ok(Finished::Left(last_epoch_in_ledger(&context).await))
 }
 
-/// Returns the epoch after which the ledger refuses to sign. Returns `None` if the ledger has no such limit, or cannot be asked.
+/// Returns the epoch after which the ledger refuses to sign. Returns `None` if the ledger has no such limit or the query fails.
 async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     let handover = context.ledger.promised_handover().await.ok().flatten()?;
     Some(handover.last_epoch)
 }
 
-/// Cancels `call_off` shortly before the old key shares expire. This tells the ceremony to give up.
+/// Cancels `call_off` shortly before the old key shares expire, which makes the ceremony abort.
 ///
 /// If this node has already signed the new lock, a peer might have the complete lock. In that case the ceremony keeps running, and this
 /// function logs an error once per epoch until the operator acts.

@@ -24,7 +24,7 @@ use crate::peer_reports::PeerReports;
 use crate::restart::RestartRequest;
 use crate::status::Status;
 
-/// The handles and state of a running node. They are shared by the tasks that carry out cluster changes.
+/// The handles and state of a running node, shared by the tasks that execute cluster changes.
 pub(crate) struct Context {
     pub(crate) config: Config,
     pub(crate) lock: Arc<Lock>,
@@ -48,7 +48,7 @@ pub(crate) struct Context {
     /// The last epoch in which this node may sign before it leaves the cluster. `None` until the peers' reports show that this operator has
     /// been removed.
     pub(crate) leaves_after: Mutex<Option<Epoch>>,
-    /// What the node waits for after a ceremony, in words.
+    /// Status text that describes what the node is waiting for after a ceremony, such as the switch to the new cluster lock.
     pub(crate) waiting: Mutex<Option<String>>,
     pub(crate) status: Arc<Status>,
     /// The validator registrations that are in effect.
@@ -73,7 +73,8 @@ impl Context {
         self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0))
     }
 
-    /// Returns what holds now of the things that suggestions change.
+    /// Returns the current values of the state that suggestions can change: validator registrations, the builder list and exiting
+    /// validators.
     pub(super) fn in_effect(&self) -> reconfiguration::InEffect {
         let mut registrations = store::fees::in_lock(&self.lock);
         for (key, registration) in &mut registrations {
@@ -98,7 +99,7 @@ impl Context {
         ShareSources { keystores: Some(directory), passphrase, key_cache, ..ShareSources::default() }
     }
 
-    /// Returns the configuration of a host that talks to the cluster's peers in the subprotocol `name`.
+    /// Returns the configuration for a network host that communicates with the cluster's peers over the subprotocol `name`.
     ///
     /// This host shares the node's existing connections, so it needs no addresses or relays of its own.
     pub(super) fn subprotocol_host(&self, name: &str) -> net::HostConfig {

@@ -1,4 +1,4 @@
-//! What the status says that an open suggestion changes, with every warning that `phalanx approve` shows.
+//! Builds the status text for each open suggestion: what it changes, plus every warning that `phalanx approve` shows.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,15 +11,15 @@ use store::exits::ExitStore;
 
 use super::context::Context;
 
-/// How long the warnings are reused. Some of them read a file for each validator.
+/// How long a suggestion's warnings are cached. Computing some of them reads one file per validator.
 const WARNINGS_MAX_AGE: Duration = Duration::from_secs(5);
 
-/// The details of the open suggestions.
+/// Caches the descriptions and warnings that the status shows for open suggestions.
 #[derive(Default)]
 pub(super) struct Details {
-    /// What each suggestion changes. This is worded once, because it checks the records of all operators.
+    /// The description of what each suggestion changes. Built only once, because that involves checking every operator's record.
     descriptions: BTreeMap<Id, Vec<String>>,
-    /// The warnings that can change while a suggestion waits, and when they were made.
+    /// The warnings that can change while a suggestion is pending, with the time at which they were computed.
     warnings: BTreeMap<Id, (Instant, Vec<String>)>,
 }
 
@@ -59,7 +59,7 @@ impl Details {
     }
 }
 
-/// Returns the warnings that follow from the node's files and from the chain.
+/// Returns the warnings about a suggested change that depend on the node's files and the chain state.
 fn warnings_of_state(context: &Context, pool: &SuggestionPool, content: &Content) -> Vec<String> {
     let lock = pool.lock();
     let data = &context.config.data;

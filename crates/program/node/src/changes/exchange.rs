@@ -1,4 +1,4 @@
-//! Exchanges statements with the peers. This node asks for the statements that it lacks, and answers the peers' requests.
+//! Syncs the suggestion pool with the peers. The node requests the signed messages that it is missing, and serves the peers' requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,17 +17,16 @@ use tokio::time::Instant;
 
 use super::context::Context;
 
-/// The name and version of the subprotocol that exchanges statements.
+/// The name and version of the subprotocol that syncs the suggestion pool.
 const SUBPROTOCOL: &str = "changes/1";
 
-/// The pause before this node asks a peer again, if neither of them has new statements. The node keeps asking only because a message might
-/// have been lost.
+/// The interval between queries to a peer when neither side has new messages. Polling continues only in case a message was lost.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The pause before retrying a peer that did not answer. The peer might be starting up or running an older release.
+/// The delay before retrying a peer that did not respond. The peer might be starting up or running an older release.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
 
-/// The shortest pause between two questions to a peer. Without it, a peer could flood this node with answers and signatures.
+/// The minimum interval between queries to a peer. Without it, a peer could flood this node with responses and signatures.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
@@ -41,18 +40,17 @@ pub(super) struct Exchange {
     queries: mpsc::Receiver<joining::Query>,
     in_flight: JoinSet<Event>,
     peers: BTreeMap<PeerIndex, Peer>,
-    /// This node's question to its peers, from the last call of `query_if_due`. A question lists the node's statements, so any new statement
-    /// changes the question.
+    /// The query built by the last call to `query_if_due`. A query lists the node's signed messages, so any new message changes it.
     previous_query: Option<Query>,
-    /// The builders that the peers have reported in their questions.
+    /// The builders that the peers have reported in their queries.
     builder_reports: PeerReports,
 }
 
-/// When a connected peer was last asked, and when to ask it again.
+/// The polling state for a connected peer: when it was last queried, and when to query it again.
 struct Peer {
     last_query_at: Option<Instant>,
     is_in_flight: bool,
-    /// The time from the last question to the next.
+    /// The delay between the last query to this peer and the next.
     interval: Duration,
 }
 
@@ -78,18 +76,18 @@ impl Exchange {
         &self.builder_reports
     }
 
-    /// Waits for a peer's question, or for the answer to one of this node's questions.
+    /// Waits for a query from a peer, or for the response to one of this node's queries.
     pub(super) async fn next(&mut self) -> Event {
         tokio::select! {
             Some(query) = self.queries.recv() => Event::Query(query),
             // A panicked request task is ignored.
             Some(Ok(response)) = self.in_flight.join_next() => response,
-            // The host has shut down and no answer is ready, so there is no event to return.
+            // The host has shut down and no response is ready, so there is no event to return.
             else => std::future::pending().await,
         }
     }
 
-    /// Handles a question or an answer from a peer. For a question, sends an answer. For an answer, adds its statements to the board.
+    /// Responds to a peer's query, or adds the signed messages in a peer's response to the suggestion pool.
     pub(super) fn handle(&mut self, event: Event, stored: &mut StoredPool) -> Result<(), store::Error> {
         match event {
             Event::Query(query) => {
@@ -100,10 +98,10 @@ impl Exchange {
         }
     }
 
-    /// Sends a peer the statements that it lacks. The request's bytes are a [`Query`], which lists the statements that the peer has.
+    /// Sends a peer the signed messages that it is missing. The request body is a [`Query`], which lists the messages that the peer has.
     fn respond_to_query(&mut self, request: joining::Query, pool: &SuggestionPool) {
         let Ok(query) = serde_json::from_slice::<Query>(&request.bytes) else { return };
-        // If the peer has statements that we lack, shorten the pause before our next question to that peer.
+        // If the peer has messages that we are missing, query it sooner.
         if query.has_more_than(&Query::of(pool)) {
             self.peers.entry(request.from).and_modify(|peer| peer.interval = MIN_INTERVAL);
         }
@@ -113,7 +111,8 @@ impl Exchange {
         request.respond(response);
     }
 
-    /// Adds the statements of a peer's answer to the board, and stores those that are new. `answer` is `None` if the peer gave none.
+    /// Adds the signed messages in a peer's response to the suggestion pool, and persists the new ones. `response` is `None` if the peer
+    /// did not respond.
     fn store_response(
         &mut self,
         from: PeerIndex,
@@ -123,7 +122,7 @@ impl Exchange {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.is_in_flight = false;
             if response.is_none() {
-                // The peer did not answer. It might still be starting up, so retry soon.
+                // The peer did not respond. It might still be starting up, so retry soon.
                 peer.interval = peer.interval.min(RETRY_DELAY);
             }
         }
@@ -133,8 +132,7 @@ impl Exchange {
                 Ok(false) => {}
                 Err(why) => {
                     tracing::debug!(topic = "change", peer = %from, %why, "Rejected a peer's message about a suggested cluster change");
-                    // An honest peer never sends a forged or impossible statement. After one such statement, skip the peer's remaining
-                    // statements.
+                    // An honest peer never sends a forged or impossible message, so skip the rest of this peer's messages.
                     if matches!(why, Rejection::Forged | Rejection::Impossible(_)) {
                         break;
                     }
@@ -144,10 +142,10 @@ impl Exchange {
         Ok(())
     }
 
-    /// Asks each connected peer for the statements that this node lacks. The same peer is asked again only after a pause.
+    /// Queries each connected peer whose polling interval has elapsed for the signed messages that this node is missing.
     ///
-    /// A question lists this node's statements, so the peer can tell which statements each side lacks. The pause is shorter if this node
-    /// has a new statement.
+    /// A query lists this node's messages, so the peer can work out what each side is missing. The interval is shorter if this node has a
+    /// new message.
     pub(super) fn query_if_due(&mut self, pool: &SuggestionPool, builders: BuilderReport) {
         let mut query = Query::of(pool);
         query.builders = Some(builders);
@@ -167,8 +165,8 @@ impl Exchange {
             let is_backoff_over =
                 peer.last_query_at.is_none_or(|last_query_at| now >= last_query_at + peer.interval);
             if is_backoff_over && !peer.is_in_flight {
-                // This question will bring both nodes up to date. So the next question can wait for the long `IDLE_INTERVAL`, unless
-                // something changes.
+                // This query will bring both nodes up to date, so the next one can wait for the long `IDLE_INTERVAL` unless something
+                // changes.
                 *peer = Peer { last_query_at: Some(now), is_in_flight: true, interval: IDLE_INTERVAL };
                 self.send_query(index, &query);
             }
@@ -176,7 +174,7 @@ impl Exchange {
         self.previous_query = Some(query);
     }
 
-    /// Sends the question in the background. The answer comes back as an [`Event`].
+    /// Sends the query in the background. The response arrives as an [`Event`].
     fn send_query(&mut self, peer: PeerIndex, query: &Query) {
         let host = Arc::clone(&self.host);
         let request = serde_json::to_vec(query).expect("a list always makes JSON");
@@ -187,7 +185,7 @@ impl Exchange {
     }
 }
 
-/// Parses the statements of an answer. Skips any statement that cannot be parsed, because it may come from a later release.
+/// Parses the signed messages in a response. Skips any that cannot be parsed, because they may come from a later release.
 fn parse_messages(response: &[u8]) -> Option<Vec<SignedMessage>> {
     let items: Vec<&serde_json::value::RawValue> = serde_json::from_slice(response).ok()?;
     let parsed =

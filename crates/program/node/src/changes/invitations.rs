@@ -7,7 +7,7 @@ use setup::joining::{Connection, Inviter};
 
 use super::context::Context;
 
-/// Serves each invitation that `phalanx suggest` makes, until the task is aborted.
+/// Serves each invitation created by `phalanx suggest`, until the task is aborted.
 pub(super) async fn serve(context: Arc<Context>) -> Infallible {
     let config = &context.config;
     let inviter = Inviter {

@@ -1,5 +1,5 @@
-//! The task that drives the node lifecycle (`reconfiguration::lifecycle::Lifecycle`): it gathers the facts, takes a step, and carries out the
-//! actions.
+//! The task that drives the node lifecycle (`reconfiguration::lifecycle::Lifecycle`). It gathers the inputs, steps the state machine and
+//! executes the resulting actions.
 
 mod jobs;
 mod keys;
@@ -66,7 +66,7 @@ pub(super) async fn run(
         // The key shares expire if they have a last epoch, either in the ledger or in `findings`.
         let is_expiry_in_ledger = snapshot.disk.promised.is_some();
         let do_shares_expire = is_expiry_in_ledger || findings.shares.last_epoch().is_some();
-        // Tell the peers whether the key shares expire, whether the shares have a backup, and which lock comes next.
+        // Announce to the peers whether the key shares expire, whether they have a backup, and which lock comes next.
         context.host.set_shares_expire(do_shares_expire);
         context.host.set_backup(snapshot.disk.has_backup);
         context.host.set_next_lock(snapshot.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
@@ -81,7 +81,7 @@ pub(super) async fn run(
         // background, where they cannot delay a step of the lifecycle.
         tokio::select! {
             fresh = &mut next_snapshot => {
-                // If the ledger did not answer, keep the expiry epoch from the previous snapshot.
+                // If the ledger query failed, keep the expiry epoch from the previous snapshot.
                 snapshot = fresh.with_last_epoch_fallback(&snapshot);
             }
             () = &mut tick => {
@@ -105,7 +105,8 @@ pub(super) async fn run(
     }
 }
 
-/// The approval of a ceremony makes the node leave its sandbox, and the files of a ceremony are in directories that are not watched.
+/// Returns true if any suggested change is still open. The data directory must then be polled, because approving a ceremony makes the node
+/// leave its sandbox, and ceremony files are in unwatched directories.
 fn has_open_change(context: &Context) -> bool {
     context.status.read(|state| state.changes.iter().any(|change| !change.is_closed))
 }
@@ -118,7 +119,7 @@ async fn sleep_until_wake(context: &Context, wake: Option<qbft::Time>) {
     }
 }
 
-/// Carries out a quick action at once, and starts a background job for a slow action.
+/// Executes a quick action immediately, or starts a background job for a slow one.
 async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &mpsc::Sender<Input>) {
     match action {
         Action::QueryPeers => context.host.refresh_peer_info(),

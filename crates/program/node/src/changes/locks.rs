@@ -1,4 +1,4 @@
-//! The node's present lock and its next one. The next lock is read once, because a lock can be large.
+//! Holds the node's current cluster lock and its next one. The next lock is read only once, because a lock can be large.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -46,7 +46,7 @@ impl Locks {
         self.next.lock().clone().map(|loaded| (loaded.lock, loaded.facts))
     }
 
-    /// Returns the summary of the next lock, if there is one, followed by that of the present lock.
+    /// Returns the summary of the next lock, if there is one, followed by the summary of the current lock.
     pub(super) fn summaries(&self) -> Vec<LockSummary> {
         let mut summaries = Vec::new();
         if let Some((_, next)) = self.next() {

@@ -1,9 +1,9 @@
-//! The recovery protocol (docs/protocol/recovery.md). Current and former nodes of the cluster exchange two things: proofs that a lock was
-//! replaced, and *parcels*, which are encrypted copies of a node's key shares.
+//! The recovery protocol (docs/protocol/recovery.md). Current and past nodes of the cluster exchange two things: proofs that a lock was
+//! replaced, and *share bundles*, which are encrypted copies of a node's key shares.
 //!
 //! Connected peers use a subprotocol that works even if their key shares differ. Disconnected peers and removed nodes might reject this
-//! node's key. So this node connects to them briefly under a separate identity. Such a connection is called a *visit*. Each exchange
-//! informs both sides, because sometimes only one side can dial the other.
+//! node's key, so this node connects to them briefly under a separate identity. Such a connection is called a *visit*. Each exchange
+//! updates both sides, because sometimes only one side can dial the other.
 
 mod catch_up;
 mod messages;
@@ -32,16 +32,16 @@ use self::share_bundles::ShareBundles;
 use super::context::Context;
 use super::locks::Locks;
 
-/// The initial pause between two questions or visits to a peer. The pause keeps doubling until the node learns something new.
+/// The initial backoff between queries or connection attempts to a peer. It keeps doubling until the node learns something new.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
-/// The longest pause between two questions to a connected peer. A restored node also waits at most this long before it redials absent
+/// The maximum backoff between queries to a connected peer. A restored node also waits at most this long before redialling disconnected
 /// peers.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's invalid proof that a cluster lock was replaced";
 
-/// The state of the recovery protocol.
+/// The shared state of the recovery protocol, in which nodes exchange share bundles and proofs that a cluster lock was replaced.
 pub(super) struct RecoveryProtocol {
     pub(super) context: Arc<Context>,
     pub(super) locks: Arc<Locks>,
@@ -51,8 +51,8 @@ pub(super) struct RecoveryProtocol {
     forgers: Mutex<BTreeSet<NodePublicKey>>,
 }
 
-/// Runs the recovery protocol until the task is aborted. Answers requests, and asks the connected peers for proofs that a lock was
-/// replaced. Also keeps trying to reach disconnected peers and removed operators, over separate short-lived connections.
+/// Runs the recovery protocol until the task is aborted. Serves requests, and queries the connected peers for proofs that a lock was
+/// replaced. Also keeps trying to reach disconnected peers and removed operators over separate short-lived connections.
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
     // The carrier lets this protocol reuse the node's connections. A node that has missed a cluster change has other key shares than its
@@ -78,7 +78,7 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
 }
 
 impl RecoveryProtocol {
-    /// Loads the stored parcels, and adopts a parcel that the operator has supplied with `restore --parcel`. This can be slow.
+    /// Loads the stored share bundles, and adopts any bundle that the operator supplied with `restore --parcel`. This can be slow.
     pub(super) fn open(context: Arc<Context>) -> RecoveryProtocol {
         let locks = Arc::new(Locks::open(&context.config.data, &context.lock));
         let catch_up = CatchUp::new(Arc::clone(&context), locks.present.generation);
@@ -96,8 +96,8 @@ impl RecoveryProtocol {
         self.context.peers.iter().map(|peer| peer.index).filter(|peer| *peer != self.context.me)
     }
 
-    /// Allows the nodes of present and former operators to connect as *visitors*. A visitor connects under a separate key, derived from its
-    /// node key. So a removed operator can still connect, although this node refuses that operator's node key.
+    /// Allows the nodes of current and past operators to connect as *visitors*. A visitor uses a separate key derived from its node key, so
+    /// a removed operator can still connect even though its node key is rejected.
     ///
     /// Returns the peer list (cluster nodes, then visitors) and each peer's real node key.
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
@@ -120,7 +120,7 @@ impl RecoveryProtocol {
         (peers, node_keys)
     }
 
-    /// Answers the requests of other nodes. `nodes` has the node key for each peer index.
+    /// Serves recovery requests from other nodes. `nodes` maps each peer index to its node key.
     async fn serve(&self, mut queries: mpsc::Receiver<Query>, nodes: BTreeMap<PeerIndex, NodePublicKey>) {
         while let Some(query) = queries.recv().await {
             let Some(sender) = nodes.get(&query.from) else { continue };
@@ -133,8 +133,8 @@ impl RecoveryProtocol {
     /// Handles a request of the recovery protocol. Returns the response, or `None` if the request is malformed or refused.
     fn handle(&self, from: &NodePublicKey, request: &[u8]) -> Option<Vec<u8>> {
         match serde_json::from_slice(request).ok()? {
-            // The peer asks whether `locks` were replaced. Reply with this node's proofs of replacement. In return, ask the peer about the
-            // locks for which this node has no proof.
+            // The peer wants to know whether `locks` were replaced. Respond with this node's replacement proofs, and in turn list the locks
+            // for which this node has no proof.
             Request::State(locks) => {
                 let own_proofs = self.context.proofs.watch().borrow().clone();
                 let evidence = own_proofs.evidence(&locks);
@@ -151,16 +151,15 @@ impl RecoveryProtocol {
                 self.store_evidence(from, &evidence);
                 Some(Vec::new())
             }
-            // The peer asks this node to store a parcel, which is an encrypted backup of the peer's key shares.
+            // The peer wants this node to store its share bundle.
             Request::Keep(bundle) => self.share_bundles.store_peer_bundle(from, &bundle).map(|()| Vec::new()),
             Request::ShareBundle(lock) => self.share_bundles.get(from, lock).map(|bundle| bundle.to_json()),
             Request::Lock { hash, offset } => self.share_bundles.lock_part(from, hash, offset),
         }
     }
 
-    /// Exchanges *proofs* and *parcels* with one peer. A proof shows that a cluster lock was replaced. A parcel is an encrypted backup of
-    /// key shares. An exchange starts on each new connection. It also starts when this node has a new proof, or a new parcel of its own key
-    /// shares. Otherwise, the exchange is repeated at growing intervals.
+    /// Keeps exchanging lock replacement proofs and share bundles with one peer. An exchange starts on each new connection, and whenever
+    /// this node has a new proof or a new bundle of its own. Otherwise it repeats at growing intervals.
     async fn keep_syncing(&self, recipient: Recipient<'_>) {
         let mut proofs = self.context.proofs.watch();
         let mut own_bundles = self.share_bundles.sealed.subscribe();
@@ -169,7 +168,7 @@ impl RecoveryProtocol {
             // This waits until the peer is connected.
             let connection = recipient.host.session(recipient.peer, None).await;
             self.exchange_state(recipient).await;
-            // Sleep at least `INITIAL_BACKOFF`. After that, a new connection, proof or parcel ends the pause early.
+            // Sleep at least `INITIAL_BACKOFF`. After that, a new connection, proof or share bundle cuts the backoff short.
             sleep(INITIAL_BACKOFF).await;
             let remaining_backoff = backoff.next_delay() - INITIAL_BACKOFF;
             let reconnected = recipient.host.session(recipient.peer, Some(connection));
@@ -182,8 +181,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Runs one round of the recovery protocol with a peer. The two nodes first exchange proofs of which cluster locks have been replaced.
-    /// Then this node fetches or sends parcels, depending on which parcels the peer stores.
+    /// Runs one round of the recovery protocol with a peer. The two nodes first exchange proofs that cluster locks were replaced. Then this
+    /// node fetches or sends share bundles, depending on which ones the peer stores.
     async fn exchange_state(&self, recipient: Recipient<'_>) {
         let node = self.context.peers[usize::from(recipient.peer.0)].public_key;
         let Some(response) = self.exchange_proofs(recipient, &node).await else { return };
@@ -192,8 +191,8 @@ impl RecoveryProtocol {
         self.share_bundles.send_bundles(recipient, &response).await;
     }
 
-    /// Exchanges proofs that cluster locks were replaced. Asks the peer for the proofs that we lack, then sends the proofs that the peer
-    /// lacks. Returns the peer's response to the first request.
+    /// Exchanges proofs that cluster locks were replaced: requests the proofs that we are missing, then sends those that the peer is
+    /// missing. Returns the peer's response to the first request.
     async fn exchange_proofs(&self, peer: Recipient<'_>, node: &NodePublicKey) -> Option<RecoveryState> {
         let locks_without_proof = self.context.proofs.watch().borrow().locks_to_query();
         let request_for_proofs = Request::State(locks_without_proof);

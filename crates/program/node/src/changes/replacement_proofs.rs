@@ -8,10 +8,10 @@ use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's log target, fixed because log filters and the JSON log depend on it.
 const LOG_TARGET: &str = "node::changes::ends";
 
-/// Holds evidence that changes have replaced this node's present or former cluster locks. All clones share one state.
+/// Holds the proofs that this node's current or previous cluster locks were replaced. All clones share the same state.
 #[derive(Clone)]
 pub(crate) struct KnownProofs {
     data: DataDirectory,
@@ -24,8 +24,8 @@ impl KnownProofs {
     pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownProofs, store::Error> {
         let proofs = store::replacement_proofs::read(&data, &membership.lock, &membership.key)?;
         let known = KnownProofs { data, proofs: watch::Sender::new(proofs), needs_write: Arc::default() };
-        // Release 0.3.0 recorded each abandoned change in a marker file. `read` has merged these markers into `ends`. Write `ends` back to
-        // its own file, because backups include that file.
+        // Release 0.3.0 recorded each abandoned change in a marker file. `read` has merged these markers into the proofs. Write the proofs
+        // back to their own file, because backups include that file.
         let has_abandoned_changes = !known.proofs.borrow().void_changes().is_empty();
         if has_abandoned_changes {
             let is_first_attempt = true;
@@ -52,13 +52,13 @@ impl KnownProofs {
         outcome
     }
 
-    /// Saves the evidence of finished changes from the `pool`, which is the list of suggested changes. The board is deleted when the node
-    /// restarts with the next lock, but the evidence must stay.
+    /// Saves the evidence of finished changes from the suggestion pool. The pool is deleted when the node restarts with the next lock, but
+    /// the evidence must outlive it.
     pub(super) fn add_reports_from(&self, pool: &SuggestionPool) {
         // Pass every suggestion that makes new shares; `add_evidence` picks out those that remove operators.
         let possible_removals = pool.suggestions_with_new_shares().cloned().collect();
         let evidence = Evidence { reports: pool.reports(), removals: possible_removals };
-        // This cannot fail, because the board has already verified the reports with the same keys.
+        // This cannot fail, because the pool has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
         // A peer that still runs an older lock can verify only reports about that lock. So pass each of our own reports to `report`, which
         // signs it again for the older locks with the same key shares.

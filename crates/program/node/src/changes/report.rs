@@ -1,4 +1,4 @@
-//! Tells the operator about suggestions. The log reports events as they happen, and the status always shows the current state.
+//! Reports suggestions to the operator. The log records events as they happen, and the status always shows the current state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,8 +37,8 @@ impl Report {
         }
     }
 
-    /// Copies the board's suggestions into the node's status. Logs each suggestion whose state has changed. `progress` is the node's
-    /// current step in changing its cluster lock.
+    /// Copies the pool's suggestions into the node's status, and logs each one whose state has changed. `progress` is the node's current
+    /// step in changing its cluster lock.
     pub(super) fn show(&mut self, pool: &SuggestionPool, progress: Option<String>) {
         let now = unix_now();
         let mut views = Vec::new();
@@ -120,7 +120,7 @@ fn drop_oldest_closed(views: &mut Vec<Change>) {
     });
 }
 
-/// Logs a suggested change. `state_text` says in words how far the change has got, and comes from `Entry::state_text`.
+/// Logs a suggested change. `state_text` describes its progress, and comes from `Entry::state_text`.
 fn log(view: &Change, state: State, state_text: &str) {
     let Change { id, title, author, .. } = view;
     // An agreed suggestion still takes this operator's approval. Only a ceremony needs that, at a node that was restored since.

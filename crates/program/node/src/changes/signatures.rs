@@ -22,7 +22,7 @@ const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Combining {
     context: Arc<Context>,
     jobs: JoinSet<(Id, bool)>,
-    /// The latest job for each suggestion that has not been carried out yet.
+    /// The latest job for each suggestion that has not been executed yet.
     attempts: BTreeMap<Id, Attempt>,
 }
 
@@ -57,7 +57,7 @@ impl Combining {
         });
     }
 
-    /// Collects the jobs that have ended since the last call. Returns the IDs of the suggestions that were carried out.
+    /// Collects the jobs that have finished since the last call. Returns the IDs of the suggestions that were executed.
     pub(super) fn take_finished(&mut self) -> Vec<Id> {
         let mut finished = Vec::new();
         while let Some(Ok((id, is_done))) = self.jobs.try_join_next() {
@@ -126,8 +126,8 @@ async fn combine(
     results.into_iter().map(|result| result.signature).collect()
 }
 
-/// Hands new registrations to the fee recipient task. That task stores them, and sends them to the peers. This function waits until these
-/// registrations, or newer ones, are in effect and on the disk.
+/// Passes new registrations to the fee recipient task, which stores them and sends them to the peers. Waits until these registrations, or
+/// newer ones, are in effect and on disk.
 async fn apply_registrations(context: &Context, registrations: Vec<SignedValidatorRegistration>) {
     let in_lock = store::fees::in_lock(&context.lock);
     let is_in_effect = |new: &SignedValidatorRegistration| {

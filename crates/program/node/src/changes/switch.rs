@@ -20,10 +20,10 @@ pub(super) fn unix_time(spec: &Spec, slot: Slot) -> u64 {
     spec.genesis.genesis_time.saturating_add(slot.0.saturating_mul(spec.slot_duration_ms) / 1_000)
 }
 
-/// Replaces the present lock with the next lock. The node must be stopped.
+/// Replaces the current cluster lock with the next one. The node must be stopped.
 ///
-/// If the next lock is invalid, the node keeps the present lock and the call succeeds. But if the switch has already begun, an invalid next
-/// lock is an error.
+/// If the next lock is invalid, the node keeps the current lock and the call succeeds, unless the switch has already started. In that case
+/// the call fails.
 pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     let key = cluster_files::load_key(&config.private_key_file)?;
     let lock_rotation = LockRotation::of(&config.data);
@@ -36,8 +36,8 @@ pub(crate) fn to_next_lock(config: &Config) -> Result<(), Error> {
     }
 }
 
-/// Runs at the node's start. Fails if the operator has left the cluster. Switches to the next cluster lock if that switch became due while
-/// the node was stopped.
+/// Runs at startup. Fails if the operator has left the cluster. Switches to the next cluster lock if that became due while the node was
+/// stopped.
 pub(crate) fn take_first_action(config: &Config) -> Result<(), Error> {
     LockRotation::of(&config.data).clear_leftovers();
     match first_action(config)? {
@@ -101,8 +101,8 @@ impl FirstStart {
         })
     }
 
-    /// Whether more than one epoch remains until the new key shares start signing. That is usual when an operator joins the cluster. The
-    /// node then has time for slow work before it starts.
+    /// Returns true if more than one epoch remains until the new key shares start signing, as is usual when an operator joins the cluster.
+    /// The node then has time for slow work before it starts.
     pub(crate) fn is_far(&self, spec: &Spec) -> bool {
         let now = Clock::new(spec.genesis.genesis_time).now();
         let remaining_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
@@ -120,8 +120,8 @@ impl FirstStart {
         (now, FirstUse::at(self.shares, now, spec))
     }
 
-    /// Waits until this node may begin to use its new key shares, or until the shutdown. The other nodes switch to their new shares at the
-    /// same moment.
+    /// Waits until this node may start using its new key shares, or until shutdown. The other nodes switch to their new shares at the same
+    /// moment.
     pub(crate) async fn wait(&self, spec: &Spec, shutdown: &CancellationToken) {
         let mut has_logged = false;
         while !shutdown.is_cancelled()

@@ -1,4 +1,5 @@
-//! Stores the steps of each block beside its earnings, and compares the stored leaders with their turns.
+//! Stores each block proposal's timings in the earnings history, and warns if one node leads more proposals than its turn in the rotation
+//! explains.
 
 use std::sync::Arc;
 
@@ -13,12 +14,12 @@ use crate::chain::ChainClient;
 pub(crate) struct BlockLog {
     pub(super) chain: ChainClient,
     pub(super) file: HistoryFile,
-    /// The names of the operators.
+    /// Returns the operators' display names.
     pub(super) names: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
 }
 
 impl BlockLog {
-    /// Never returns.
+    /// Stores the timings of new and updated block proposals once per slot. Never returns.
     pub(crate) async fn run(self) {
         let mut stored: Vec<BlockSteps> = Vec::new();
         loop {
@@ -33,7 +34,7 @@ impl BlockLog {
                 let is_new = stored.iter().all(|other| other.slot != steps.slot);
                 match self.store(steps.clone(), is_new).await {
                     Ok(()) => stored.push(steps),
-                    // The collector of earnings tells the operator if the file fails.
+                    // The earnings collector reports history file errors to the operator.
                     Err(error) => {
                         tracing::debug!(topic = "tracker", slot = steps.slot, %error, "Failed to save block timings")
                     }
@@ -74,7 +75,7 @@ impl BlockLog {
     }
 }
 
-/// Blocks of former operators are left out.
+/// Returns the leader that has led a disproportionate share of the `latest` blocks, if any. Ignores blocks that involve past operators.
 fn skewed_share(latest: &[BlockSteps], peers: &[String]) -> Option<LeaderShare> {
     let position = |name: &Option<String>| {
         let (position, _) = (0..=u8::MAX).zip(peers).find(|(_, peer)| name.as_ref() == Some(peer))?;

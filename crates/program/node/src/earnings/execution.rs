@@ -1,4 +1,5 @@
-//! Asks the execution node for the evidence of a payload's payment: the last transaction's receipt, and the fee recipients' accounts.
+//! Queries the execution node for evidence of a payload's payment: the last transaction's receipt, and the changes to the fee recipients'
+//! accounts.
 
 use beacon::api::payment::Payload;
 use earnings::{AccountChange, Execution, transaction_hash};
@@ -6,7 +7,8 @@ use eth::{Address, Hash32};
 use https::execution::{Error, Rpc};
 use serde_json::json;
 
-/// What the execution node shows of a payload. Either part may be enough, so a failure of one does not drop the other.
+/// Fetches the receipt of a payload's last transaction, and the changes to the recipients' accounts. Either may be enough to prove payment,
+/// so one failing does not discard the other.
 pub(super) async fn evidence(node: &Rpc, payload: &Payload, recipients: &[Address]) -> Execution {
     let mut execution = Execution::default();
     let Some(last) = payload.transactions.last() else { return execution };
@@ -47,14 +49,15 @@ async fn account_changes(
     for &address in recipients {
         let wei = change(node, "eth_getBalance", address, payload).await?;
         let wei = wei.map_err(|why| node.failed(why))?;
-        // A nonce can only excuse a balance that is too low, so a server that refuses to tell it still serves.
+        // The nonce is only needed to explain a low balance, so a server that rejects this query is still usable.
         let sent = change(node, "eth_getTransactionCount", address, payload).await?;
         changes.push(AccountChange { address, wei, has_sent: sent.is_ok_and(|count| count != 0) });
     }
     Ok(changes)
 }
 
-/// By how much the payload has changed a number of an account. The inner error says why a server that answers has not told.
+/// Returns how much the payload changed an account's balance or nonce, depending on `method`. The inner error means that the server
+/// responded but gave no usable value.
 async fn change(
     node: &Rpc,
     method: &str,
@@ -66,7 +69,8 @@ async fn change(
     Ok(after.and_then(|after| Ok(after - before?)))
 }
 
-/// EIP-1898 names a block by an object, and the schema of the execution API by its bare hash.
+/// Queries an account's balance or nonce at `block`. Tries the EIP-1898 block object first, then the bare hash that the execution API
+/// schema specifies.
 async fn number_at(
     node: &Rpc,
     method: &str,
@@ -83,7 +87,7 @@ async fn number_at(
     })
 }
 
-/// The result is never negative, so the difference of two cannot overflow.
+/// Parses a JSON-RPC hex quantity. The result is never negative, so subtracting two cannot overflow.
 fn quantity(text: &str) -> Option<i128> {
     let number = u128::from_str_radix(text.strip_prefix("0x")?, 16).ok()?;
     i128::try_from(number).ok()
@@ -99,7 +103,7 @@ pub(super) mod tests {
 
     const BLOCK: Hash32 = Hash32([1; 32]);
 
-    /// An execution node that responds to each call with what `response` returns.
+    /// Starts a mock execution node that responds to each call with the result of `response`.
     pub(in crate::earnings) async fn serving(
         response: impl Fn(&Value) -> Value + Clone + Send + Sync + 'static,
     ) -> Rpc {

@@ -1,4 +1,4 @@
-//! Asks the chain whom each block of the cluster has paid. `earnings::Fee` has the rules.
+//! Checks on chain whom each of the cluster's blocks paid. The rules are in `earnings::Fee`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,23 +15,24 @@ use super::execution;
 use crate::chain::ChainClient;
 use crate::chain::pace::Pace;
 
-/// In how many slots a block is tried.
+/// The maximum number of attempts to check a block, at most one per slot.
 const TRIES: usize = 8;
 
-/// How many blocks are checked in a slot. A cluster may have every block of a test network.
+/// The maximum number of blocks checked per slot. On a test network, the cluster may propose every block.
 const BLOCKS_A_SLOT: usize = 2;
 
-/// Checks the fees of one node's cluster.
+/// The task that checks whether the cluster's blocks paid the right fee recipients.
 pub(crate) struct FeeCheck {
     pub(super) chain: ChainClient,
     pub(super) file: HistoryFile,
-    /// The names of the operators.
+    /// Returns the operators' display names.
     pub(super) names: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     pub(super) execution_node: Option<Rpc>,
 }
 
 impl ChainClient {
-    /// Takes the engine's fee recipients. Former ones stay, because a block is checked after the engine has forgotten them.
+    /// Records the fee recipients sent to the engine. Previous recipients are kept, because a block is checked after the engine has dropped
+    /// them.
     pub(crate) fn note_fee_recipients(&self, changed: &BTreeMap<GroupKey, ValidatorConfig>) {
         let mut known = self.state.changed_fees.lock();
         for (key, mut recipients) in changed.clone() {
@@ -46,7 +47,7 @@ impl ChainClient {
 }
 
 impl FeeCheck {
-    /// Never returns.
+    /// Checks the payments of the cluster's new blocks once per slot, retrying those with missing evidence. Never returns.
     pub(crate) async fn run(self) {
         let mut open: BTreeMap<(Slot, Root), usize> = BTreeMap::new();
         let mut pace = Pace::new(self.chain.clone());
@@ -79,7 +80,7 @@ impl FeeCheck {
         let file = self.file.clone();
         match tokio::task::spawn_blocking(move || file.has_fee(slot, block)).await {
             Ok(Ok(true)) => true,
-            // The file may have failed. A block that no beacon node has told gets another try.
+            // The file may have failed, so check the status too. A block that no beacon node returned gets another attempt.
             _ => self
                 .chain
                 .config
@@ -91,7 +92,7 @@ impl FeeCheck {
         }
     }
 
-    /// What this node knows of the proposal without the chain.
+    /// Builds the fee record for a slot's proposal from local information only, without querying the chain.
     fn unchecked(&self, slot: Slot) -> Fee {
         let spec = &self.chain.config.spec;
         let status = &self.chain.config.status;
@@ -107,7 +108,7 @@ impl FeeCheck {
         }
     }
 
-    /// `None` if the beacon node does not tell enough yet.
+    /// Checks whom the block paid. Returns `None` if the beacon node cannot provide enough data yet.
     pub(super) async fn check(&self, slot: Slot, block: Root) -> Option<Fee> {
         let response = self.chain.config.client.payment_if_shown(block).await;
         let payment = response
@@ -148,7 +149,7 @@ impl FeeCheck {
         Some(fee.of_bid(bid, signer, recipients, BidPayload::Adopted))
     }
 
-    /// The payload to which the block's bid has committed, if the beacon node shows it.
+    /// Fetches the payload that the block's bid committed to, if the beacon node has it.
     async fn payload(&self, block: Root, bid: &Bid) -> Option<Payload> {
         match self.chain.config.client.payload_if_shown(block).await {
             Ok(shown) => shown.filter(|payload| payload.block_hash == bid.block_hash),
@@ -159,7 +160,7 @@ impl FeeCheck {
         }
     }
 
-    /// The addresses that the validator's block of this slot may pay.
+    /// Returns the fee recipients that are valid for the validator's block in this slot.
     fn recipients(&self, validator: ValidatorIndex, slot: Slot) -> Option<Vec<Address>> {
         let config = &self.chain.config;
         let state = &self.chain.state;
@@ -172,7 +173,7 @@ impl FeeCheck {
         changed.or_else(|| Some(vec![*config.fee_recipients.get(&key)?]))
     }
 
-    /// Whether the next block builds on the payload of this bid. `None` while no beacon node shows which block that is.
+    /// Returns whether the next block builds on this bid's payload, or `None` if no beacon node has returned the next block yet.
     async fn is_adopted(&self, slot: Slot, bid: &Bid) -> Option<bool> {
         for later in (slot.0 + 1..=self.chain.current_slot().0).take(32) {
             match self.chain.config.client.payment_at(Slot(later)).await {
@@ -188,7 +189,7 @@ impl FeeCheck {
         None
     }
 
-    /// What the execution node shows of the payload. `None` without an execution node.
+    /// Fetches evidence of the payload's payment from the execution node. Returns `None` if none is configured.
     async fn execution(&self, payload: &Payload, recipients: &[Address]) -> Option<Execution> {
         Some(execution::evidence(self.execution_node.as_ref()?, payload, recipients).await)
     }
@@ -216,7 +217,7 @@ impl FeeCheck {
 
         let file = self.file.clone();
         let stored = fee.clone();
-        // The collector of earnings tells the operator if the file fails.
+        // The earnings collector reports history file errors to the operator.
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || file.store_fee(block, &stored)).await {
             tracing::debug!(topic = "tracker", slot, %error, "Failed to save the block's fee check");
         }
@@ -224,7 +225,7 @@ impl FeeCheck {
     }
 }
 
-/// Whether a server has failed that may show the lacking evidence a slot later.
+/// Returns true if the check was inconclusive because of a server failure, so that retrying a slot later may find the missing evidence.
 fn is_worth_another_try(fee: &Fee) -> bool {
     matches!(fee.reason, Some(UnknownReason::ExecutionNodeFailed | UnknownReason::PayloadNotShown))
 }

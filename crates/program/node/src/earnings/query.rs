@@ -1,4 +1,4 @@
-//! Asks one beacon node what the chain has paid in an epoch. What an earlier try has learned is not asked again.
+//! Queries one beacon node for an epoch's rewards. Data from an earlier attempt is not requested again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +9,11 @@ use eth::{Epoch, Root, Slot, Spec, ValidatorIndex};
 use super::sync_positions::NetParticipation;
 use crate::chain::pace::{Effort, Pace, Withheld};
 
-/// After so many refusals about blocks, a try ends. A beacon node may lack the states of the oldest few.
+/// An attempt stops requesting block rewards after this many failures. A few are tolerated, because a beacon node may no longer have the
+/// states of the oldest blocks.
 const REJECTIONS: usize = 4;
 
-/// Why a beacon node has not told something.
+/// The reason why some reward data could not be fetched from a beacon node.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unreported {
     #[error(transparent)]
@@ -25,7 +26,7 @@ pub(super) enum Unreported {
     Reorganised,
 }
 
-/// The last sync committee that was asked for: its period, and the member in each seat.
+/// A cache of the last sync committee fetched: its period, and the validator at each committee position.
 pub(super) type SyncCommittee = Option<(u64, Vec<ValidatorIndex>)>;
 
 pub(super) struct RewardsQuery<'a> {
@@ -37,8 +38,8 @@ pub(super) struct RewardsQuery<'a> {
 }
 
 impl RewardsQuery<'_> {
-    /// The root of the last block up to the end of the epoch. It is the parent of the first later block: a slot without an answer may be
-    /// empty or unknown, but a parent is certain.
+    /// Returns the root of the last block at or before the end of the epoch. This is read from the next block's parent root, which is
+    /// unambiguous, whereas a slot that returns no block may be either empty or unknown.
     pub(super) async fn anchor(&mut self, epoch: Epoch) -> Result<Root, Unreported> {
         let next = self.spec.first_slot(Epoch(epoch.0 + 1)).0;
         for slot in (next..=self.head.0).take(64) {
@@ -49,7 +50,8 @@ impl RewardsQuery<'_> {
         Err(Unreported::Blocks(epoch))
     }
 
-    /// Adds what is missing. It returns the first refusal, if the payments are of use in spite of it.
+    /// Fetches whatever is missing from `payments`. If some requests failed but `payments` is still usable, returns the first failure as
+    /// `Ok(Some(_))`.
     pub(super) async fn complete(
         &mut self,
         payments: &mut Payments,
@@ -65,7 +67,7 @@ impl RewardsQuery<'_> {
             *payments = Payments { epoch, anchor, blocks, proposers, ..Payments::default() };
         }
         let mut rejections = Vec::new();
-        // Some beacon nodes never tell the proposers of a past epoch. That leaves a gap, but must not keep the rewards from being asked.
+        // Some beacon nodes never return the proposers of a past epoch. That leaves a gap, but must not block the reward queries.
         let mut of_proposers = Vec::new();
         if payments.lacks_proposers(self.spec) {
             let response = self.request(Effort::State(epoch), source.proposers(epoch)).await;
@@ -108,7 +110,7 @@ impl RewardsQuery<'_> {
             let attesters = attesters(validators, epoch);
             let rewards =
                 self.request(Effort::State(epoch), source.attestation_rewards(attested, &attesters)).await;
-            // Only this answer does not name its block.
+            // This is the only response that is not tied to a block root, so check for a reorg.
             if rewards.is_ok() && self.anchor(epoch).await? != anchor {
                 return Err(Unreported::Reorganised);
             }
@@ -117,7 +119,8 @@ impl RewardsQuery<'_> {
         Ok(rejections.into_iter().chain(of_proposers).next())
     }
 
-    /// What a block pays the members. `position_gwei` is what a seat is worth in its epoch, once a sample has shown that.
+    /// Returns each member's sync committee reward for one block. `position_gwei` caches the epoch's reward per committee position, once a
+    /// sampled block has revealed it.
     async fn sync_rewards(
         &mut self,
         (epoch, block): (Epoch, &PaidBlock),
@@ -147,7 +150,7 @@ impl RewardsQuery<'_> {
         Ok(self.pace.request_with_probe(effort, Box::pin(request), probe).await??)
     }
 
-    /// The blocks of the epoch, from its last one back by their parents.
+    /// Fetches the epoch's blocks by following parent roots back from `anchor`, its last block.
     async fn blocks(&mut self, epoch: Epoch, anchor: Root) -> Result<BTreeMap<Slot, PaidBlock>, Unreported> {
         // The chain begins with a block that nobody proposes.
         let first = self.spec.first_slot(epoch).max(Slot(1));

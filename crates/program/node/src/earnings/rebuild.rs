@@ -1,7 +1,8 @@
-//! Keeps SQLite in an open node from a history that a confined node has written (docs/protocol/keeper.md).
+//! Rebuilds an earnings history that a sandboxed node wrote, so that an unsandboxed node never opens it with SQLite
+//! (docs/protocol/keeper.md).
 //!
-//! SQLite is a large parser in C, and would run beside the key shares. So a confined run of this program reads the file, and the node
-//! builds a new one from the plain rows.
+//! SQLite is a large parser written in C, and would run in the same process as the key shares. So a sandboxed instance of this program
+//! reads the file, and the node builds a new one from the plain rows.
 
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
@@ -13,10 +14,12 @@ use store::names;
 use crate::Config;
 use crate::keeper::openness::{UnconfinedReason, has_run_confined};
 
-/// The first argument with which this program writes the rows of a history. The second one is the history's path.
+/// The first command-line argument that makes this program print the rows of an earnings history. The second argument is the history's
+/// path.
 pub const HISTORY_ROWS: &str = "--history-rows";
 
-/// The history that has to be rebuilt before this node uses it. An operator who has turned confinement off may lack the means for that.
+/// Returns the path of the earnings history if it must be rebuilt before this node uses it. The rebuild is skipped if the operator disabled
+/// the sandbox, because the system may not support it.
 pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>) -> Option<PathBuf> {
     let is_untrusted =
         open.is_some_and(|open| *open != UnconfinedReason::Setting) && has_run_confined(&config.data);
@@ -24,7 +27,7 @@ pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>
     if is_untrusted && path.exists() { Some(path) } else { None }
 }
 
-/// Returns when the node may use the history. If it cannot be rebuilt, that is never.
+/// Rebuilds the `untrusted` earnings history, if any, and returns once it is safe to use. Never returns if the rebuild fails.
 pub(crate) async fn until_trusted(untrusted: Option<PathBuf>) {
     let Some(path) = untrusted else { return };
     let rebuilt = tokio::task::spawn_blocking(move || rebuild(&path)).await;

@@ -1,16 +1,19 @@
-//! Works out sync committee rewards from the bits of blocks, so that a beacon node computes them for one block of an epoch only.
+//! Derives sync committee rewards from the blocks' participation bits, so that the beacon node only has to compute them for one block per
+//! epoch.
 //!
-//! In each block a seat gains a fixed amount if it has signed, and loses it otherwise. That amount changes only with the epoch.
+//! In each block, a committee position earns a fixed amount if it signed, and loses that amount otherwise. The amount is constant within an
+//! epoch.
 
 use std::collections::BTreeMap;
 
 use eth::ValidatorIndex;
 
-/// For each of the cluster's members, its seats that have signed in a block less those that have not.
+/// For each of the cluster's sync committee members, the number of its positions that signed in a block minus the number that did not.
 pub(super) struct NetParticipation(BTreeMap<ValidatorIndex, i64>);
 
 impl NetParticipation {
-    /// `None` if the bits are not those of this committee.
+    /// Computes the net participation of `members` from a block's sync committee bits. Returns `None` if the number of bits does not match
+    /// the committee size.
     pub(super) fn of(
         members: &[ValidatorIndex],
         committee: &[ValidatorIndex],
@@ -23,13 +26,13 @@ impl NetParticipation {
         if bits.len() == committee.len() { Some(NetParticipation(positions)) } else { None }
     }
 
-    /// The rewards in Gwei, if a seat is worth so much.
+    /// Returns each member's reward in Gwei, given the reward per committee position.
     pub(super) fn rewards(&self, position_gwei: i64) -> BTreeMap<ValidatorIndex, i64> {
         self.0.iter().map(|(member, net)| (*member, net * position_gwei)).collect()
     }
 
-    /// What a seat is worth, if one amount explains all that the beacon node has told of this block. The block's proposer is no
-    /// sample, in case its figure includes what it gets for including the others.
+    /// Returns the reward per committee position, if a single amount explains all rewards that the beacon node reported for this block. The
+    /// proposer is not used as the sample, in case its figure includes its reward for including the others' signatures.
     pub(super) fn position_gwei(
         &self,
         reported: &BTreeMap<ValidatorIndex, i64>,

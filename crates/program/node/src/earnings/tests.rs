@@ -18,7 +18,8 @@ use super::*;
 use crate::OptionalRequests;
 use crate::chain::tests::{KEYS, chain_of, changed, genesis};
 
-/// In each epoch validator 10 proposes the third block, and validator 11 misses the sixth. The latter has two sync committee seats.
+/// A mock beacon node. In each epoch, validator 10 proposes the third block and validator 11 misses the sixth. Validator 11 has two sync
+/// committee positions.
 #[derive(Default)]
 struct BeaconNode {
     head: u64,
@@ -146,7 +147,7 @@ impl Scene {
         collector
     }
 
-    /// Tries the epochs that are wanted, without the pauses between tries, and returns how many tries that took.
+    /// Collects all due epochs without the delays between attempts, and returns the number of attempts.
     async fn catch_up(&self, collector: &mut Collector) -> usize {
         let (slot, validators, mut tries) = (Slot(self.now.0 * 8 + 1), collector.validators(), 0);
         while let Some(epoch) = collector.wanted(slot) {
@@ -175,7 +176,7 @@ fn routes(beacon_node: &Arc<Mutex<BeaconNode>>) -> Router {
     })
 }
 
-/// What an epoch of the first branch pays: two attestations, seven blocks for two seats, and one block.
+/// The earnings of one epoch on the first branch: two attestations, seven blocks for two sync committee positions, and one proposal.
 const EARNED: i64 = 54 - 40 + 7 * 10 + 1_000;
 
 #[tokio::test]

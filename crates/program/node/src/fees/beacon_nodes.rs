@@ -1,4 +1,4 @@
-//! Sends fee recipients and builder registrations to the beacon nodes; from Gloas on proposer preferences in their place.
+//! Sends fee recipients and builder registrations to the beacon nodes. From Gloas onwards, proposer preferences take their place.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -13,16 +13,17 @@ use qbft::Time;
 
 use crate::chain::ChainClient;
 
-/// Slots before a proposal in which its proposer preferences are sent again.
+/// How many slots before a proposal its proposer preferences are resent.
 const REMINDED_SLOTS: u64 = 2;
 
-/// The part of a slot after which the beacon nodes are reminded. No duty is due then, and they have yet to prepare the next payload.
+/// How far into each slot, in percent, the fee recipients are resent. No duty is due then, and the beacon nodes have not yet prepared the
+/// next payload.
 const REMINDER_PERCENT: i64 = 58;
 
-/// Pauses between attempts, in seconds.
+/// The backoff between attempts to send the fee recipients, in seconds.
 const RETRY_DELAYS_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
 
-/// The right to send fee recipients to one endpoint, until it is dropped.
+/// A guard that holds the exclusive right to send fee recipients to one beacon node, until dropped.
 struct EndpointClaim {
     chain: ChainClient,
     position: usize,
@@ -91,13 +92,13 @@ impl EndpointClaim {
 }
 
 impl ChainClient {
-    /// Where the validator's fees go now.
+    /// Returns the validator's current fee recipient.
     pub(crate) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
         let changed = self.config.registrations.changed_of(key).map(|one| one.message.fee_recipient);
         changed.or_else(|| self.config.fee_recipients.get(key).copied())
     }
 
-    /// A claim for each endpoint to which nothing is being sent, so that a slow one delays no other.
+    /// Claims each beacon node that has no send in progress. Claims are per endpoint, so that a slow one does not delay the others.
     fn claim_free_endpoints(&self) -> Vec<EndpointClaim> {
         let mut sending = self.state.sending_fee_recipients.lock();
         let mut claims = Vec::new();
@@ -117,7 +118,7 @@ impl ChainClient {
         }
     }
 
-    /// Reminds the beacon nodes once in each slot, whether or not the slot has a block. Never returns.
+    /// Resends the fee recipients to the beacon nodes once per slot, whether or not the slot has a block. Never returns.
     pub(crate) async fn keep_reminding(&self) {
         let spec = &self.config.spec;
         let reminder_ns = spec.slot_duration_ns() / 100 * REMINDER_PERCENT;
@@ -130,8 +131,8 @@ impl ChainClient {
         }
     }
 
-    /// Sends the fee recipients and the next proposals' preferences again, because a restarted beacon node has forgotten them. An idle
-    /// spare is reminded only before a proposal.
+    /// Resends the fee recipients and the upcoming proposals' preferences, because a beacon node forgets them when it restarts. An idle
+    /// spare beacon node only gets them before a proposal.
     pub(crate) fn remind_of_fee_recipients(&self) {
         let is_due =
             |claim: &EndpointClaim| !self.config.client.is_idle(claim.position) || self.proposes_soon();
@@ -154,7 +155,7 @@ impl ChainClient {
         spec.fork_at(spec.epoch_of(self.current_slot())) >= Fork::Gloas
     }
 
-    /// Notes slots in which the cluster proposes.
+    /// Records the slots in which the cluster will propose.
     pub(crate) fn note_proposals(&self, slots: impl Iterator<Item = Slot>) {
         let now = self.current_slot();
         let mut proposals = self.state.proposals.lock();
@@ -172,8 +173,8 @@ impl ChainClient {
         Slot(now + 1)..=Slot(now + REMINDED_SLOTS)
     }
 
-    /// The fee recipients to send. From Gloas on they are sent only just before a proposal: some beacon nodes log a warning for
-    /// each such request, and others need the request for the payloads that they build.
+    /// Returns the fee recipients to send. From Gloas onwards they are only sent just before a proposal: some beacon nodes log a warning
+    /// for each such request, while others need it to build payloads.
     fn preparations(&self) -> Vec<ProposerPreparation> {
         if self.is_gloas() && !self.proposes_soon() {
             return Vec::new();
@@ -186,10 +187,11 @@ impl ChainClient {
         indices.iter().filter_map(preparation).collect()
     }
 
-    /// Sends the builder registrations of pending and active validators. Prysm passes others on, and a relay then refuses the whole list.
+    /// Sends the builder registrations of pending and active validators. Other validators are left out because Prysm would forward them,
+    /// and a relay would then reject the whole list.
     pub(crate) async fn register(&self, epoch: Epoch) {
         let mut registrations = self.config.registrations.verified().await.unwrap_or_default();
-        // While no beacon node tells the statuses, a list that may be refused is better than none.
+        // If no beacon node returns the validator statuses, a list that may be rejected is better than none.
         if let Some(wanted) = self.pending_or_active().await {
             registrations.retain(|registration| wanted.contains(&GroupKey(registration.message.pubkey)));
         }

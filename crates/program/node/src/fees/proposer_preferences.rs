@@ -14,10 +14,10 @@ use store::fees::GasLimits;
 
 use crate::chain::ChainClient;
 
-/// Slots that peers get to sign the scheduled gas limit, before a node gives way to the registered one.
+/// How many slots a node waits for its peers to sign the scheduled gas limit, before it falls back to the registered one.
 const TIMEOUT_SLOTS: u64 = 2;
 
-/// Epochs after the current one for which peers can have signed proposer preferences.
+/// How many epochs ahead of the current one peers may have signed proposer preferences.
 const EPOCHS_AHEAD: u64 = 2;
 
 impl ChainClient {
@@ -56,8 +56,8 @@ impl ChainClient {
         Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
     }
 
-    /// The proposer preferences to sign for an epoch's proposals in the slots that have not begun. None before Gloas. This node
-    /// began to sign them in the slot `since`.
+    /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas. `since` is the slot in which this
+    /// node started signing them.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
         if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
             return Vec::new();
@@ -89,8 +89,8 @@ impl ChainClient {
         self.config.preferences.preferred().published_for(preferences).is_some()
     }
 
-    /// Remembers if this slot's block is requested without published proposer preferences. Those are forgotten before the engine gives
-    /// the reason for a missed block.
+    /// Records this slot if its block is requested without published proposer preferences. This is needed because preferences are pruned
+    /// before the engine reports why a block was missed.
     pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
         if self.config.preferences.preferred().latest(slot).is_none() {
             let mut slots = self.state.without_preferences.lock();
@@ -99,7 +99,7 @@ impl ChainClient {
         }
     }
 
-    /// Notes the proposer preferences among the partial signatures of a peer.
+    /// Records the proposer preferences found in a peer's partial signatures.
     pub(crate) fn note_preferences(&self, peer: PeerIndex, set: &PartialSet) {
         if set.duty.kind != DutyKind::ProposerPreferences {
             return;
@@ -159,7 +159,7 @@ impl ChainClient {
         self.config.preferences.gas_limits(key, changed, scheduled)
     }
 
-    /// Reads the gas limit schedule once an epoch: an update of the beacon node can extend it without a fork.
+    /// Polls the gas limit schedule once per epoch, because a beacon node upgrade can extend it without a fork.
     pub(crate) async fn watch_gas_limit_schedule(self) {
         let spec = &self.config.spec;
         let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));

@@ -1,4 +1,4 @@
-//! Which fee recipients hold at a running node, and the files that say so.
+//! Tracks which fee recipients are valid on a running node, and keeps them in sync with the files on disk.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,40 +16,40 @@ use store::fees::{self, CLOCK_TOLERANCE_S, Effective, PreferenceStore, Registrat
 
 use crate::Config;
 
-/// The current time as an epoch, and in the Unix seconds of registrations.
+/// The current time, both as an epoch and in Unix seconds (the unit of registration timestamps).
 #[derive(Clone, Copy)]
 pub(super) struct Now {
     pub(super) epoch: Epoch,
     pub(super) unix_s: u64,
 }
 
-/// The changes since the lock was made. Its methods read files and verify signatures, so they block.
+/// The fee recipient and gas limit changes since the cluster lock was created. Its methods block, because they read files and verify
+/// signatures.
 pub(crate) struct FeeState {
     lock: Arc<Lock>,
     keys: Arc<KeyTable>,
     in_lock: BTreeMap<GroupKey, ValidatorConfig>,
-    /// Shared with what talks to the beacon nodes.
+    /// The current validator registrations, shared with the code that sends them to the beacon nodes.
     registrations: Registrations,
     validators: BTreeMap<GroupKey, ValidatorConfig>,
     overrides_file: PathBuf,
-    /// The time and length of that file when it was last read.
+    /// The modification time and length of `overrides_file` when it was last read.
     read_at: Option<(SystemTime, u64)>,
-    /// When the next registration in that file is due, in Unix seconds.
+    /// When the next future-dated registration in `overrides_file` takes effect, in Unix seconds.
     next_due: Option<u64>,
-    /// Whether that file is unreadable, or has a change that does not count.
+    /// True if `overrides_file` is unreadable, or contains a change that is being ignored.
     pub(super) ignores_a_change: bool,
-    /// The verified registrations that could not be added to that file yet, by validator and timestamp.
+    /// The verified registrations that could not be written to `overrides_file` yet, keyed by validator and timestamp.
     unstored: BTreeMap<(GroupKey, u64), SignedValidatorRegistration>,
     previous_recipients_file: PathBuf,
     is_recipients_file_outdated: bool,
     preferences: PreferenceStore,
-    /// The fee recipients that are valid only because published proposer preferences name them, each with the epoch of its
-    /// proposal.
+    /// The fee recipients that are valid only because they appear in published proposer preferences, each with the epoch of its proposal.
     honoured: Vec<(GroupKey, Address, Epoch)>,
 }
 
 impl FeeState {
-    /// Reads the files. A change that the node has not seen before counts from when its file was written.
+    /// Loads the fee state from disk. A change that the node has not seen before takes effect from the time its file was written.
     pub(crate) fn load(
         config: &Config,
         membership: &Membership,
@@ -86,7 +86,7 @@ impl FeeState {
         state
     }
 
-    /// What the engine has to know of the validators that have changed.
+    /// Returns the engine's configuration for each validator whose fee settings have changed.
     pub(crate) fn validators(&self) -> BTreeMap<GroupKey, ValidatorConfig> {
         let mut validators = self.validators.clone();
         for (key, address, epoch) in &self.honoured {
@@ -95,8 +95,8 @@ impl FeeState {
         validators
     }
 
-    /// Looks for published proposer preferences whose fee recipient this node would refuse: peers may have learned of a change
-    /// earlier or later than this node. Returns whether the engine needs the new list of validators.
+    /// Accepts the fee recipients in published proposer preferences that this node would otherwise reject, since peers may have learned of
+    /// a change earlier or later than it did. Returns true if the engine needs the updated validator list.
     pub(super) fn honour_published(&mut self, spec: &Spec) -> bool {
         let refused = |(key, published): &(GroupKey, eth::SignedProposerPreferences)| {
             let address = published.message.fee_recipient;
@@ -113,18 +113,17 @@ impl FeeState {
         has_changed
     }
 
-    /// The registrations that hold in place of the lock's.
+    /// Returns the registrations that override those in the cluster lock.
     pub(super) fn registrations(&self) -> Vec<SignedValidatorRegistration> {
         self.registrations.changed().into_values().collect()
     }
 
-    /// Whether a restart would forget something, because a write has failed.
+    /// Returns true if a write has failed, so that a restart would lose some changes.
     pub(super) fn is_ahead_of_files(&self) -> bool {
         !self.unstored.is_empty() || self.is_recipients_file_outdated
     }
 
-    /// Repeats the writes that have failed. Then takes what the operator has added to the file and what has become due there, and
-    /// returns it.
+    /// Retries any failed writes. Then applies and returns the registrations in the overrides file that are new or have become due.
     pub(super) fn take_from_file(&mut self, now: Now) -> Vec<SignedValidatorRegistration> {
         self.store_registrations();
         if self.is_recipients_file_outdated {
@@ -135,11 +134,10 @@ impl FeeState {
         changed.into_values().collect()
     }
 
-    /// Takes those of a peer's registrations that are newer and valid, and adds them to the file.
+    /// Accepts the newer, valid registrations from a peer, and adds them to the overrides file.
     ///
-    /// The peer's clock may be a little ahead, and the peer sends each registration only once. So registrations that are due soon
-    /// wait in the file. Those that are dated later are dropped, but do not count as the peer's fault, because earlier releases
-    /// forward them.
+    /// The peer's clock may be slightly ahead, and it sends each registration only once, so registrations that are due soon wait in the
+    /// file. Those dated further ahead are dropped without blaming the peer, because earlier releases forward them.
     pub(super) fn take_from_peer(
         &mut self,
         mut sent: Vec<SignedValidatorRegistration>,
@@ -151,7 +149,7 @@ impl FeeState {
         for (key, registration) in &effective.changed {
             self.unstored.insert((*key, registration.message.timestamp), *registration);
         }
-        // The change counts even if this write fails. Otherwise the node would send fees to the former address, and refuse its peers'
+        // The change applies even if this write fails. Otherwise the node would send fees to the previous address, and reject its peers'
         // blocks.
         self.store_registrations();
         effective.changed.retain(|_, one| one.message.timestamp <= now.unix_s);
@@ -175,7 +173,8 @@ impl FeeState {
         self.registrations.set_has_unstored_changes(!self.unstored.is_empty());
     }
 
-    /// A file that cannot be used changes nothing.
+    /// Returns the new, valid registrations in the overrides file, if it has changed or an entry has become due. An unusable file yields
+    /// none.
     fn read_new_registrations(&mut self, now_s: u64) -> BTreeMap<GroupKey, SignedValidatorRegistration> {
         let found =
             fs::metadata(&self.overrides_file).and_then(|file| Ok((file.modified()?, file.len()))).ok();
@@ -419,7 +418,7 @@ mod tests {
     fn a_block_may_pay_what_was_published_for_its_epoch_also_after_a_restart() {
         let scene = Scene::new();
         let mut state = scene.start();
-        // The peers learn of the change much later than this node, and publish the former address for epoch 20.
+        // The peers learn of the change much later than this node, and publish the previous address for epoch 20.
         state.take_from_peer(vec![scene.paying(7)], at(1));
         state.take_from_peer(vec![scene.paying(8)], at(5));
         assert!(!state.honour_published(&spec()));

@@ -1,4 +1,4 @@
-//! Tests whether the cluster's builders have valid keys, answer, and win blocks.
+//! Tests whether the cluster's builders have valid keys, respond to requests, and win blocks.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -14,16 +14,16 @@ use url::{Host, Url};
 
 use crate::chain::ChainClient;
 
-/// After so many blocks of which no listed builder has won any, all are named.
+/// If no listed builder has won any of this many consecutive blocks, all of them are reported as never winning.
 const BLOCKS_WITHOUT_WINNER: usize = 8;
 
-/// While others win, a builder is named after so many blocks for each listed builder. One that should win a quarter as often as the
-/// average is then named by chance in less than 2 % of the cases.
+/// While other builders are winning, a builder is reported once it has gone this many blocks per listed builder without a win. A builder
+/// that should win a quarter as often as the average is then reported by chance less than 2% of the time.
 const BLOCKS_PER_BUILDER: usize = 16;
 
 const SAMPLED_BLOCKS: u32 = (BLOCKS_PER_BUILDER * BUILDERS_MAX) as u32;
 
-/// The domains that no real host has (RFC 2606). Local chains play builders under such names.
+/// Reserved domains that no real host uses (RFC 2606). Local chains use them for mock builders.
 const MADE_UP_DOMAINS: [&str; 5] = [".example", ".invalid", ".example.com", ".example.net", ".example.org"];
 
 pub(super) async fn test_keys(chain: &ChainClient) -> Vec<Gap> {
@@ -49,7 +49,8 @@ pub(super) async fn test_responses(chain: &ChainClient, reachable: &Reachable) -
     join_all(tests).await.into_iter().flatten().collect()
 }
 
-/// The beacon node may reach a builder that this node cannot, so a failure proves nothing.
+/// Probes a builder's status endpoint. A failure is inconclusive, because the beacon node may be able to reach a builder that this node
+/// cannot.
 async fn test_response(chain: &ChainClient, builder: Builder, reachable: &Reachable) -> Option<Gap> {
     let name = builder.name();
     let address = builder.url.parse().ok().filter(|address| !is_made_up(address));
@@ -89,7 +90,8 @@ fn is_loopback(address: &Url) -> bool {
     }
 }
 
-/// Follows who has won the cluster's blocks under the present list, also before this start. Never returns.
+/// Tracks which builders have won the cluster's blocks under the current builder list, including before this process started. Never
+/// returns.
 pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
     let config = &chain.config;
     let started = unix_now();
@@ -119,7 +121,8 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
     }
 }
 
-/// The collector of earnings tells the operator if the file fails.
+/// Reads up to `most` of the latest fee records from the earnings history. Returns none on a file error, which the earnings collector
+/// reports.
 pub(super) async fn stored_fees(path: PathBuf, most: u32) -> Vec<Fee> {
     if !path.exists() {
         return Vec::new();
@@ -128,13 +131,13 @@ pub(super) async fn stored_fees(path: PathBuf, most: u32) -> Vec<Fee> {
     tokio::task::spawn_blocking(read).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
-/// The evidence of who wins.
+/// The evidence used to determine which builders are winning the cluster's blocks.
 struct Wins<'a> {
     /// The cluster's blocks, the latest first.
     blocks: Vec<&'a Fee>,
     /// When this process started, in Unix seconds.
     started: u64,
-    /// The addresses of the builders that this node's beacon nodes have chosen since then.
+    /// The URLs of the builders that this node's beacon nodes have chosen since this process started.
     chosen: BTreeSet<String>,
 }
 
@@ -156,7 +159,7 @@ impl Wins<'_> {
 
     fn may_have_won(&self, builder: &Builder, fee: &Fee, listed: &[Builder]) -> bool {
         let Some(winner) = &fee.builder else { return false };
-        // The chain does not show whether a bid has come from a builder without listed keys. Only a beacon node tells that.
+        // The chain does not show whether a bid came from a builder without listed keys. Only a beacon node reports that.
         if builder.keys.is_empty() {
             let is_chosen =
                 self.chosen.iter().any(|url| url.trim_end_matches('/') == builder.url.trim_end_matches('/'));

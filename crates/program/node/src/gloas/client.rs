@@ -1,4 +1,4 @@
-//! Compares what the validator client sends with the cluster's settings. `client_evidence` has the rules.
+//! Compares what the validator client sends with the cluster's settings. The rules are in `client_evidence`.
 
 use beacon::api::ProposerPreparation;
 use beacon::server::ClientSettings;
@@ -15,13 +15,13 @@ use eth::{
 use crate::chain::ChainClient;
 use crate::client_evidence::{Comparison, Setting, Source};
 
-/// A client signs for a proposal at most so many epochs before the proposal's own.
+/// A validator client signs a proposal's Gloas messages at most this many epochs before the proposal's epoch.
 const EPOCHS_AHEAD: u64 = 1;
 
-/// Before Gloas, a client of active validators sends their fee recipients within so many epochs.
+/// Before Gloas, a validator client with active validators is reported as silent if it sends no fee recipients within this many epochs.
 const SILENT_EPOCHS: u64 = 3;
 
-/// Judges the evidence once in each slot. Never returns.
+/// Assesses the validator client's Gloas readiness once per slot, based on what it has sent. Never returns.
 pub(super) async fn watch(chain: &ChainClient) {
     let spec = &chain.config.spec;
     let status = &chain.config.status;
@@ -112,7 +112,8 @@ impl ChainClient {
         }
     }
 
-    /// Notes the epoch's proposals whose slots have not begun. For the others, the client may have had no time either.
+    /// Records the epoch's future proposals as ones that the validator client must sign for. Slots that have already started are skipped,
+    /// because the client may not have had time for them.
     pub(crate) fn expect_client_proposals(&self, duties: &EpochDuties) {
         let spec = &self.config.spec;
         if spec.fork_at(duties.epoch) < Fork::Gloas {
@@ -124,7 +125,8 @@ impl ChainClient {
         self.state.client_evidence.lock().expect(first..end, proposers);
     }
 
-    /// One more epoch is allowed, because the client's clock may be ahead.
+    /// Returns true if `slot` is a current or upcoming Gloas slot that a client could already be signing for. Allows one extra epoch,
+    /// because the client's clock may be ahead.
     fn is_coming_under_gloas(&self, slot: Slot) -> bool {
         let spec = &self.config.spec;
         let now = self.current_slot();
@@ -138,7 +140,8 @@ impl ChainClient {
         self.state.indices.lock().get(&index).copied()
     }
 
-    /// `None` unless the client has to sign for this validator.
+    /// Pairs the settings that the validator client sent with the cluster's. Returns `None` unless the client has to sign for this
+    /// validator.
     fn compare_setting(&self, key: GroupKey, sent: Setting, slot: Slot) -> Option<Comparison> {
         if self.config.status.read(|state| state.signs_for(&key)) {
             return None;

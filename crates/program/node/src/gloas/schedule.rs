@@ -1,22 +1,23 @@
-//! Decides when a test is repeated, and whether its result is shown.
+//! Decides when a Gloas readiness test is repeated, and whether its result is shown.
 
 use diagnosis::gloas::{Gap, Grade};
 use eth::Slot;
 
-/// The longest pause after a test with a gap, in slots. So a repair shows within a minute.
+/// The maximum backoff after a failed test, in slots. It is short so that a fix shows up within a minute.
 const RETRY_SLOTS: u64 = 4;
 
-/// A party that has passed counts as unknown after so many tests in a row without a usable answer. Its restart raises no alert.
+/// A component that has passed is only marked unknown after this many consecutive tests without a usable response, so that restarting it
+/// raises no alert.
 const TRIES: u64 = 3;
 
 pub(super) struct Schedule<S> {
-    /// The pause after a passed test, in slots.
+    /// The interval before a passed test is repeated, in slots.
     interval: u64,
     due: Slot,
     signs: Option<S>,
-    /// Whether the party has passed since the signs last changed.
+    /// Whether the component has passed the test since `signs` last changed.
     has_passed: bool,
-    /// How many tests in a row have found a gap.
+    /// The number of consecutive failed tests.
     failures: u64,
 }
 
@@ -25,7 +26,8 @@ impl<S: PartialEq> Schedule<S> {
         Schedule { interval, due: Slot(0), signs: None, has_passed: false, failures: 0 }
     }
 
-    /// Other signs than at the last call void the earlier results.
+    /// Returns true if the test should run now. `signs` is what the node knows about the component without a request. If it differs from
+    /// the last call, earlier results are discarded.
     pub(super) fn is_due(&mut self, now: Slot, signs: S) -> bool {
         if self.signs.as_ref() != Some(&signs) {
             *self = Schedule { signs: Some(signs), ..Schedule::new(self.interval) };
@@ -33,7 +35,7 @@ impl<S: PartialEq> Schedule<S> {
         now >= self.due
     }
 
-    /// Takes the result of a test, and returns whether it replaces the one that is shown.
+    /// Records a test result and schedules the next run. Returns true if the result should replace the one shown in the status.
     pub(super) fn accept(&mut self, now: Slot, gaps: &[Gap]) -> bool {
         if gaps.iter().all(Gap::is_inconclusive) {
             self.has_passed = true;

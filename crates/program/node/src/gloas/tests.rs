@@ -1,4 +1,4 @@
-//! The tests of the parties against a server that is right, wrong, or answers nonsense.
+//! Runs the Gloas readiness tests against a mock server that responds correctly, incorrectly or with nonsense.
 
 use axum::Router;
 use axum::http::{StatusCode, Uri};
@@ -17,7 +17,7 @@ const KEY: PublicKeyBytes = PublicKeyBytes([5; 48]);
 struct Scene {
     chain: ChainClient,
     url: Url,
-    /// The answer to all requests except those for the chain's configuration.
+    /// The response to all requests except those for the chain's configuration.
     response: Arc<Mutex<(StatusCode, String)>>,
 }
 

@@ -1,4 +1,5 @@
-//! Remembers a broken promise for as long as the cluster trusts its builder. The next block may be months away.
+//! Keeps reporting a builder that paid less than it promised, for as long as the cluster trusts that builder. The cluster's next block may
+//! be months away.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use earnings::{Fee, FeeOutcome};
 
 use crate::chain::ChainClient;
 
-/// Compares the stored and the new checks of fees with the present list of builders. Never returns.
+/// Checks stored and new fee records for underpayments by builders on the current builder list. Never returns.
 pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     let config = &chain.config;
     let mut broken: BTreeMap<u64, Fee> = stored.into_iter().map(|fee| (fee.slot, fee)).collect();
@@ -23,7 +24,8 @@ pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     }
 }
 
-/// The latest block that has paid less than the cluster would still rely on.
+/// Returns the latest block in which a builder broke its promise and paid less than the cluster still trusts it for, with a command to
+/// revoke that trust.
 fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<BrokenTrust> {
     let latest = fees.values().rev().find(|fee| listed.iter().any(|builder| is_breach_by(builder, fee)))?;
 
@@ -40,14 +42,15 @@ fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<Broken
     Some(BrokenTrust { slot: eth::Slot(latest.slot), builder: latest.builder.clone()?, command })
 }
 
-/// A missing payload does not count, because the cluster's own block may have come too late.
+/// Returns true if `builder` underpaid for this block, and paid less than it is trusted for. A missing payload is not a breach, because the
+/// cluster's own block may have been late.
 fn is_breach_by(builder: &Builder, fee: &Fee) -> bool {
     fee.outcome == FeeOutcome::Underpaid
         && fee.promise_paid_gwei.is_some_and(|paid| paid < builder.trusted_gwei)
         && fee.builder == Some(builder.name())
 }
 
-/// The builder as `phalanx suggest builders` takes it. Neither a listed address nor a name can contain a quote.
+/// Formats the builder as an argument for `phalanx suggest builders`. Neither a listed URL nor a name can contain a quote.
 fn argument(builder: &Builder, trusted_gwei: u64) -> String {
     let mut argument = builder.url.clone();
     let address = builder.url.parse::<url::Url>().ok();

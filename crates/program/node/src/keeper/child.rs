@@ -28,8 +28,8 @@ use crate::Config;
 const VARIABLES: &str = "HOME HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_ RES_OPTIONS LOCALDOMAIN LD_ MALLOC_ GLIBC_TUNABLES \
                          RUST_ TOKIO_ NO_COLOR FAKETIME FAKETIME_";
 
-/// How long the node may take to stop, for example to finish a block proposal. The service manager kills the packaged service 30 seconds
-/// after asking it to stop. This timeout must be shorter than that.
+/// How long the node may take to stop, for example to finish a block proposal. Must be shorter than the 30 seconds after which the service
+/// manager kills the packaged service.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// How long the process may take to exit after it has closed its sockets.
@@ -219,7 +219,7 @@ impl Child {
     }
 
     /// Confines this process, and returns the socket for [`run_confined`](crate::run_confined). The node must never read the keystores, or
-    /// the further files listed in `secrets`.
+    /// the additional files listed in `secrets`.
     ///
     /// # Errors
     /// The process has a second thread, or the system fails to confine it.

@@ -44,10 +44,10 @@ const READABLE: [&str; 9] = [
     "/nix/store",
 ];
 
-/// The file access rights of a confined node, also after its working directory has been renamed.
+/// The file access rights of a confined node, kept up to date if its working directory is renamed.
 ///
-/// The broker compares absolute paths. A new name of the working directory changes the absolute path of each relative one, so the rights
-/// are then derived again. The node itself cannot rename a directory.
+/// The broker compares absolute paths. Renaming the working directory changes what each relative path resolves to, so the rights are then
+/// derived again. The node itself cannot rename a directory.
 pub(super) struct CurrentFiles {
     config: Config,
     log: Option<PathBuf>,
@@ -177,7 +177,7 @@ impl Files {
             // the node has to do so when a suggestion is closed.
             return Some(if store::changes::is_consent(name) { Right::Delete } else { Right::Write });
         }
-        // Only the public files of a former lock are readable. The former keystores and ledgers in the same directory are not.
+        // Only the public files of a previous lock are readable. The old keystores and ledgers in the same directory are not.
         let is_public = [names::LOCK, names::SUGGESTION, names::LAST_EPOCH].contains(&name);
         if grandparent == Some(&self.previous_locks) && is_public {
             return Some(Right::Read);

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::Error;
 
-/// The pause between two log lines about the progress.
+/// The interval between log lines about the decryption progress.
 const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 
 /// The minimum time between two notifications about newly decrypted key shares. Each notification sends the node a list of all usable
@@ -38,7 +38,7 @@ pub(crate) struct Keystores {
     /// One error for each file in the directory that is not used as a keystore.
     file_errors: Vec<SignerFileError>,
     keyring: NodeKeyring,
-    /// The file that spares the next start its key derivations.
+    /// The cache file that lets the next start skip the keystores' key derivations.
     key_cache: PathBuf,
 }
 
@@ -61,7 +61,7 @@ impl Keystores {
         // The number of keystores that may hold one of this node's key shares.
         let mut count = 0;
         for (path, declared) in found.declared() {
-            // A keystore that declares no public key may be ours. Only decrypting it will tell.
+            // A keystore that declares no public key may be ours. The only way to find out is to decrypt it.
             let mismatch = declared.and_then(|key| keyring.validator_of(&key).err());
             if let Some(why) = mismatch {
                 let is_whole_key = matches!(why, SignerFileError::WholeKey { .. });
@@ -212,7 +212,7 @@ impl Keystores {
         ready > 0
     }
 
-    /// Writes the key cache. That can take a key derivation, so call it after the node has been told that its key shares can sign.
+    /// Writes the key cache. This may need a slow key derivation, so call it after notifying the node that its key shares can sign.
     pub(crate) fn save_key_cache(self) {
         if let Err(why) = self.directory.save_key_cache(&self.key_cache) {
             tracing::warn!(topic = "sign", %why, "Failed to save the key cache, so the next start will also be slow");

@@ -1,6 +1,6 @@
 //! The connection from a node to its keeper: a function call within one process, or a socket between two processes.
 //!
-//! A message on the socket is a 4-byte length followed by JSON. The JSON holds a request number, and either the request or its answer.
+//! A message on the socket is a 4-byte length followed by JSON. The JSON holds a request number, and either the request or its response.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -77,8 +77,8 @@ impl Link {
         })
     }
 
-    /// Answers the requests that arrive on the socket, until the socket closes or a message is invalid. The process at the other end may be
-    /// controlled by an intruder.
+    /// Serves the requests that arrive on the socket, until it closes or a message is invalid. The process at the other end may be
+    /// controlled by an attacker.
     pub(crate) async fn serve(&self, socket: impl AsyncRead + AsyncWrite + Send + 'static) -> io::Error {
         let (reader, writer) = tokio::io::split(socket);
         let mut reader = BufReader::new(reader);

@@ -73,14 +73,14 @@ impl UnconfinedReason {
         if !must_be_confined {
             return Ok(Some(UnconfinedReason::System(why)));
         }
-        // Even a node that must be confined runs unconfined during a ceremony or a recovery. So in that case the obstacle is not an error.
+        // Even a node that must be confined runs unconfined during a ceremony or a recovery, so in that case the blocker is not an error.
         if temporary_reason.is_some() {
             return Ok(temporary_reason);
         }
         Err(Error::MustBeConfined { why, is_required: config.requires_confinement })
     }
 
-    /// Returns the reason why the settings prevent confinement, if they do.
+    /// Returns the setting that prevents confinement, if any.
     fn by_settings(config: &Config) -> Option<UnconfinedReason> {
         if !config.confines {
             return Some(UnconfinedReason::Setting);
@@ -158,8 +158,8 @@ pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
     data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
 }
 
-/// Whether the confined node runs as root. The answer comes from a marker file, which describes the node's last confined start. If that
-/// file cannot be read, returns whether this process runs as root.
+/// Returns true if the confined node runs as root, according to the marker file from its last confined start. If that file cannot be read,
+/// returns whether this process runs as root.
 pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     match std::fs::read(data.path(names::RAN_CONFINED)) {
         Ok(content) => content == AS_ROOT,

@@ -1,7 +1,7 @@
 //! Keeps the validator client's proposer config up to date (`store::proposer_config`).
 //!
-//! Programs that hold key shares parse this file, so the confined node must not write it. The node only says when to look. The keeper
-//! takes the fee recipients from the lock, and from registrations whose signatures it has verified itself.
+//! Programs that hold key shares parse this file, so the confined node must not write it. The node only triggers updates. The keeper takes
+//! the fee recipients from the lock, and from registrations whose signatures it has verified itself.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,16 +19,16 @@ use store::{cluster_files, fees, names};
 
 use crate::Config;
 
-/// What only the running node knows.
+/// The inputs to the proposer config that only the running node knows, and that it sends to the keeper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeFacts {
     /// Whether an external validator client signs for the node.
     pub(crate) has_client: bool,
-    /// See [`scheduled_gas_limit`].
+    /// The scheduled gas limit for the client's next proposer preferences. See [`scheduled_gas_limit`].
     pub(crate) scheduled_gas_limit: Option<u64>,
 }
 
-/// The result of an update.
+/// The result of updating the validator client's proposer config.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outcome {
     /// Whether this update replaced earlier content, which a running client still uses.
@@ -36,8 +36,8 @@ pub(crate) struct Outcome {
     pub(crate) problem: Option<Problem>,
 }
 
-/// The gas limit that a client has to sign for its next proposer preferences. A client reads the file only at its start, so before the
-/// fork this is already the limit for Gloas.
+/// Returns the gas limit that a validator client must sign in its next proposer preferences. A client only reads its proposer config at
+/// startup, so even before the fork this is the limit for Gloas.
 pub(crate) fn scheduled_gas_limit(spec: &Spec, schedule: &GasLimitSchedule) -> Option<u64> {
     let next_epoch = Epoch(EpochClock::of(spec).current_epoch().0.saturating_add(1));
     schedule.at(next_epoch.max(diagnosis::gloas::first_epoch(spec)?))
@@ -63,7 +63,7 @@ pub fn check_proposer_config(config: &Config) -> Option<Problem> {
     writer.load_settings(facts.scheduled_gas_limit)?.problem_with(&existing, &path, facts.has_client)
 }
 
-/// Changes whenever a file is replaced or modified.
+/// A file's inode, length and change time. Differs whenever the file is replaced or modified.
 type Stamp = Option<(u64, u64, i64, i64)>;
 
 fn stamp(path: &Path) -> Stamp {
@@ -71,7 +71,8 @@ fn stamp(path: &Path) -> Stamp {
     Some((file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
 }
 
-/// Everything from which the settings can change while the node runs. A new lock restarts the node.
+/// The inputs to the proposer settings that can change while the node runs. The cluster lock is not one, because a new lock restarts the
+/// node.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Inputs {
     registrations: Stamp,
@@ -79,10 +80,10 @@ struct Inputs {
     scheduled_gas_limit: Option<u64>,
 }
 
-/// Writes or checks the file for one run of the node. Its methods block.
+/// Writes or checks the validator client's proposer config during one run of the node. Its methods block.
 pub(crate) struct Writer {
     config: Config,
-    /// Weak for the same reason as the keeper's own reference.
+    /// The cluster lock. The reference is weak because a lock can take up megabytes, so it is reread from disk when needed.
     lock: Weak<Lock>,
     lock_hash: Root,
     network: eth::Version,
@@ -116,7 +117,8 @@ impl Writer {
         }
     }
 
-    /// Creates a missing file before any beacon node has answered. Obol's start scripts wait only two minutes for it.
+    /// Creates the proposer config if it is missing, without waiting for a beacon node. Obol's start scripts wait only two minutes for the
+    /// file.
     pub(crate) fn create_early(&mut self) {
         if self.config.relies_on_validator_client()
             && stamp(&self.config.proposer_config_path()).is_none()
@@ -194,7 +196,8 @@ impl Writer {
         Outcome { is_rewritten: false, problem: self.problem.clone() }
     }
 
-    /// `None` if the chain's constants are neither built in nor stored.
+    /// Derives the node's inputs from its settings and files, without a running node. Returns `None` if the chain's constants are neither
+    /// built in nor stored.
     fn facts_from_files(&self) -> Option<NodeFacts> {
         let spec = ChainFile::of(&self.config.data).known(self.network).ok()??.spec;
         Some(NodeFacts {
@@ -218,7 +221,8 @@ impl Writer {
         }
     }
 
-    /// `None` if the lock cannot be read or has been replaced, in which case the node is about to restart.
+    /// Builds the proposer settings from the cluster lock and the files on disk. Returns `None` if the lock cannot be read or has been
+    /// replaced, in which case the node is about to restart.
     fn load_settings(&mut self, scheduled_gas_limit: Option<u64>) -> Option<Settings> {
         let config = &self.config;
         let reread = || cluster_files::load_lock(config.data.lock()).ok().map(Arc::new);

@@ -1,5 +1,5 @@
-//! The requests that a node can send to its keeper, and their answers. File requests go to the broker instead. Both ends run the same
-//! executable, so the format needs no compatibility between releases.
+//! The requests that a node can send to its keeper, and their responses. File requests go to the broker instead. Both ends run the same
+//! executable, so the format need not be compatible between releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,8 +35,8 @@ pub(crate) enum Request {
     /// `chain` is the content of `chain.json`. `has_new_shares` means that this is the first start with new key shares. `is_unused` means
     /// that no process can have signed with these new shares yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
-    /// Return the validators whose key shares are decrypted. The value is the decryption progress that the node saw last. The keeper
-    /// answers as soon as the current progress differs from that value. If the value is `None`, the keeper answers at once.
+    /// Return the validators whose key shares are decrypted. Holds the decryption progress that the node last saw. The keeper responds as
+    /// soon as the progress differs from that, or immediately if it is `None`.
     Shares(Option<Decryption>),
     /// Decrypt the keystores of these validators next, in this order.
     DecryptFirst(Vec<GroupKey>),
@@ -46,9 +46,9 @@ pub(crate) enum Request {
     UpdateProposerConfig(NodeFacts),
     /// Return the paths of the secrets that other users can read.
     ExposedSecrets,
-    /// Encrypt the current key shares as a parcel for these recovery keys.
+    /// Encrypt the current key shares into a share bundle for these recovery keys.
     Seal(Vec<String>),
-    /// Delete the former key shares.
+    /// Delete the old key shares.
     #[serde(rename = "DeleteFormer")]
     DeleteOldShares,
     /// The cluster continues without this operator, so take the key shares out of use.
@@ -73,7 +73,7 @@ pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Response {
     Done,
-    /// The answer to [`Request::Custody`], or `None` if the ledger is closed.
+    /// The response to [`Request::Custody`], or `None` if the ledger is closed.
     Custody(Option<custody::request::Response>),
     StartupChecks(StartupChecks),
     ProposerConfig(Outcome),
@@ -89,7 +89,7 @@ pub(crate) enum Response {
     },
 }
 
-/// How far the keystores are decrypted.
+/// The keeper's progress in decrypting the keystores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decryption {
     /// Incremented when more key shares become ready for use. Any change wakes the node; the value itself means nothing.
@@ -100,7 +100,7 @@ pub(crate) struct Decryption {
     pub(crate) are_open: Option<bool>,
 }
 
-/// How a node has ended.
+/// How a node's run ended, as reported to its keeper.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Ended {
     Stopped,

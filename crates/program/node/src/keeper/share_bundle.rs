@@ -1,5 +1,5 @@
-//! Encrypts a node's current key shares as a *parcel*. Each backup of the node holds a recovery key that decrypts the parcel. So even after
-//! a restore from an older backup, the node can get its current shares.
+//! Encrypts a node's current key shares into a *share bundle*. Each backup of the node holds a recovery key that decrypts the bundle, so
+//! the node can get its current shares even after a restore from an older backup.
 
 use cluster::{Lock, NodeKey};
 use reconfiguration::share_bundle::{Generation, ShareBundle};

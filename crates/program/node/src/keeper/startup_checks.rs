@@ -1,8 +1,8 @@
-//! Prepares two checks that a node may need before it signs. The *rollback check* asks the peers whether the slashing ledger has lost
-//! records. The *doppelganger check* watches whether another client signs with the same keys.
+//! Prepares two checks that a node may need before it signs. The *rollback check* queries the peers to find out whether the ledger has lost
+//! records. The *doppelganger check* watches for another client signing with the same keys.
 //!
-//! `reconfiguration::start` decides which checks are needed, and the node runs them later. This module logs the decision, and updates the files that
-//! mark a check as pending.
+//! `reconfiguration::start` decides which checks are needed, and the node runs them later. This module logs the decision, and updates the
+//! files that mark a check as pending.
 
 use eth::Spec;
 use reconfiguration::node_state::Watch;
@@ -62,8 +62,7 @@ impl StartupChecks {
     }
 }
 
-/// Returns whether the node has to run a doppelganger check. Also updates the file that marks the check as pending, and tells the operator
-/// in the log.
+/// Returns true if the node has to run a doppelganger check. Also logs this, and updates the file that marks the check as pending.
 fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precautions) -> Result<bool, Error> {
     let data = &config.data;
     let epochs = config.doppelganger_epochs;

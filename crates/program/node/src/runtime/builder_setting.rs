@@ -1,4 +1,4 @@
-//! Follows the peers' `builder-api` if the operator has not set it, and reports settings that switch builders off.
+//! Follows the peers' `builder-api` setting if the operator has not set it, and reports settings that disable builders.
 
 use std::sync::atomic::Ordering;
 

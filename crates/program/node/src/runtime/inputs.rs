@@ -1,4 +1,4 @@
-//! What happens around the node, as inputs of the engine: job results, validator clients' requests, events of peers.
+//! Turns external events into engine inputs: job results, validator client requests and peer events.
 
 use duty::{ClockSample, DutyKind, Input, PeerMessage, RequestId, Submission, WatermarkQueryId};
 use telemetry::event_log;
@@ -38,13 +38,14 @@ impl Runtime {
             self.on_job_result(published);
         }
         for exit in stored_exits {
-            // The answer is dropped: no client waits for it.
+            // The response is dropped, because no client is waiting for it.
             let request = self.new_request();
             self.step(Input::Submit { request, submission: Submission::Exit(exit) });
         }
     }
 
-    /// Takes the stored exits of the validators that this input makes known. The engine would refuse the others, so they wait.
+    /// Removes and returns the stored exits of the validators that this input makes known to the engine. The others stay queued, because
+    /// the engine would reject them.
     fn take_submittable_exits(&mut self, input: &Input) -> Vec<eth::SignedVoluntaryExit> {
         let Input::Resolved(duties) = input else { return Vec::new() };
         self.stored_exits
@@ -52,7 +53,7 @@ impl Runtime {
             .collect()
     }
 
-    /// Deletes partial exits once the complete ones are stored, whether or not a beacon node has taken those.
+    /// Deletes partial exits once the fully signed exits are stored, whether or not a beacon node has accepted them.
     fn delete_published_exits(&self, input: &Input) {
         let Input::Published { duty, assignments, .. } = input else { return };
         if duty.kind == DutyKind::Exit {
@@ -156,7 +157,7 @@ impl Runtime {
         }
     }
 
-    /// A peer whose connection was only replaced is not offline.
+    /// Logs that a peer is offline, unless its connection was merely replaced by a new one.
     fn log_if_offline(&self, peer: qbft::PeerIndex) {
         let Components { host, engine, .. } = &self.parts;
         let connected = host.connected();

@@ -1,4 +1,4 @@
-//! Work that takes time. Each job runs in its own task, and its result returns as an input of the engine.
+//! Runs the engine's slow work. Each job runs in its own task, and its result comes back as an engine input.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use slashing::{Request, Watermark};
 use super::{Components, Runtime};
 
 impl Runtime {
-    /// Asks the ledger whether the value could be signed. Nothing is recorded.
+    /// Checks with the ledger whether the value could be signed, without recording anything.
     pub(super) fn check_ledger(&self, duty: Duty, value: Hash, request: Request) {
         self.spawn(|parts| {
             let ledger = parts.ledger.clone();
@@ -35,7 +35,7 @@ impl Runtime {
         });
     }
 
-    /// Raises the ledger to what peers have seen of this node.
+    /// Raises the ledger's watermarks to the signatures that peers have seen from this node.
     pub(super) fn fast_forward_ledger(&self, seen: Vec<(GroupKey, Watermark)>) {
         self.spawn(|parts| {
             let ledger = parts.ledger.clone();
@@ -46,7 +46,7 @@ impl Runtime {
         });
     }
 
-    /// Asks a peer which signatures of this node it has seen. After a failure the engine asks again.
+    /// Queries a peer for the watermarks of the signatures that it has seen from this node. The engine retries after a failure.
     pub(super) fn query_watermarks(&self, to: qbft::PeerIndex, query: duty::WatermarkQuery) {
         let host = self.parts.host.clone();
         let results = self.result_sender.clone();

@@ -1,4 +1,4 @@
-//! Carries out what the engine decides.
+//! Executes the engine's outputs.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use super::Runtime;
 use crate::restart::RestartReason;
 
-/// The pause between two log lines about one peer's faults.
+/// The minimum interval between log lines about one peer's faults.
 const BETWEEN_PEER_FAULTS: Duration = Duration::from_secs(1);
 
-/// How long a status may wait for its connection. Newer ones have replaced it by then.
+/// How long a status message may stay queued for a peer. Newer ones have superseded it by then.
 const STATUS_LIFETIME: Duration = Duration::from_secs(2);
 
 impl Runtime {
@@ -131,7 +131,7 @@ impl Runtime {
         self.end_restore();
     }
 
-    /// A restore is over with the later of the rollback check and the doppelganger check.
+    /// Removes the restore marker once both the rollback check and the doppelganger check have finished.
     fn end_restore(&self) {
         if self.parts.engine.start_check().is_none() && !self.parts.engine.is_checking_for_doppelgangers() {
             store::backups::remove_restored_marker(&self.parts.data);
@@ -170,7 +170,7 @@ impl Runtime {
         self.parts.host.send_partials(recipients(to), set, expires);
     }
 
-    /// Logs and counts what the engine noticed.
+    /// Logs an engine event and counts it in the metrics.
     fn report_event(&mut self, event: &EngineEvent) {
         let now = self.parts.clock.now();
         self.parts.metrics.count(event, now, &self.parts.spec);
@@ -202,7 +202,8 @@ impl Runtime {
         event_log::log(event, &self.parts.status.observations, |peer| host.operator(peer), is_connected);
     }
 
-    /// Whether the log may name another fault of this peer now. The metrics count all of them; a peer must not fill the disk.
+    /// Returns true if another fault from this peer may be logged now. The rate limit stops a peer from filling the disk, and the metrics
+    /// still count every fault.
     pub(super) fn may_log_fault(&mut self, peer: qbft::PeerIndex) -> bool {
         let now = Instant::now();
         let last = self.peer_fault_logged.get(&peer);
@@ -213,7 +214,7 @@ impl Runtime {
         is_due
     }
 
-    /// When messages about the duty become useless.
+    /// Returns the deadline after which messages about the duty are no longer useful.
     fn expiry(&self, duty: Duty) -> Instant {
         Instant::from_std(self.parts.clock.instant(self.parts.engine.deadline_of(duty)))
     }

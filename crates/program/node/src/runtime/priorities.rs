@@ -1,4 +1,4 @@
-//! Exchanges priorities with the peers when the engine demands it, and logs what the cluster agrees on.
+//! Exchanges priorities with the peers when the engine requests it, and logs what the cluster agrees on.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use eth::Slot;
 
 use super::Runtime;
 
-/// What the nodes have in common, as far as the log shows it.
+/// The parts of the cluster's agreed priorities that are logged, kept to detect changes.
 #[derive(PartialEq, Eq)]
 pub(super) struct Common {
-    /// By topic, most preferred first.
+    /// The agreed values for each topic, most preferred first.
     topics: Vec<(String, Vec<String>)>,
     is_without_builders: bool,
 }
@@ -30,7 +30,7 @@ impl Runtime {
         });
     }
 
-    /// Logs what the cluster agreed on, when it is something new.
+    /// Logs the priorities that the cluster agreed on, if they have changed.
     pub(super) fn log_priorities(&mut self, common: &CommonPriorities) {
         let texts = |topic| common.on(topic).map(str::to_owned).collect::<Vec<_>>();
         let topics = common.topics.iter().map(|one| (one.topic.clone(), texts(&one.topic))).collect();

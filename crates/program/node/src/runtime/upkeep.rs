@@ -1,4 +1,4 @@
-//! What the runtime does regularly: it checks the clock each second, and reports and compacts at the start of slots and epochs.
+//! The runtime's periodic work: checking the clock every second, reporting each new slot, and compacting the ledger every epoch.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::{Components, Runtime};
 /// How often the clock is compared with wall time.
 pub(super) const CLOCK_CHECK: Duration = Duration::from_secs(1);
 
-/// The pause between two warnings about the clock in the log.
+/// The minimum interval between clock drift warnings in the log.
 const BETWEEN_CLOCK_WARNINGS: Duration = Duration::from_secs(60);
 
 impl Runtime {
@@ -55,7 +55,8 @@ impl Runtime {
         }
     }
 
-    /// Lets peers know whether this node can do its duties, on which their advice on deposits depends, and whether it is ready for Gloas.
+    /// Announces to the peers whether this node can perform its duties, which affects their advice on deposits, and whether it is ready for
+    /// Gloas.
     pub(super) fn report_ability(&self) {
         let now = self.parts.clock.now();
         let validators = self.parts.keys.validator_count();
@@ -70,8 +71,8 @@ impl Runtime {
         self.parts.peer_reports.update(self.parts.me, |own| own.is_unable = is_unable);
     }
 
-    /// Whether the node's own key shares are not known to work, so that it has to keep its former ones. The shares of a validator client
-    /// show only in attestations.
+    /// Returns true if the node's key shares are not known to work, so that it has to keep its old ones. For shares held by an external
+    /// validator client, only attestations can show that.
     fn cannot_use_shares(&self) -> bool {
         let Components { engine, own_signing, keys, .. } = &self.parts;
         let lacks_shares = own_signing
@@ -80,7 +81,7 @@ impl Runtime {
         lacks_shares || engine.withholds().is_some() || engine.is_checking_for_doppelgangers()
     }
 
-    /// Reports whether the engine withholds slashable signatures, and what a starting node waits for.
+    /// Reports whether the engine is withholding slashable signatures, and what a starting node is waiting for.
     pub(super) fn note_withheld(&mut self) {
         let check = self.parts.engine.start_check();
         if check != self.start_check {

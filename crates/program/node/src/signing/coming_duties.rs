@@ -1,4 +1,4 @@
-//! Orders the validators by how soon they need their key shares, while a slow start decrypts them.
+//! Ranks validators by how soon they need their key shares, so that a slow start decrypts the most urgent keystores first.
 
 use std::collections::BTreeSet;
 

@@ -14,12 +14,12 @@ use validator_client::Client;
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
 
-/// The longest pause between two attempts, in slots. A remote signer may be away for a while, and a beacon node without proposer
+/// The maximum backoff between signing attempts, in slots. A remote signer may be down for a while, and a beacon node without proposer
 /// preferences builds a payload that pays nobody.
 const MAX_BACKOFF: u64 = 4;
 
-/// The part of a slot, in percent, after which proposer preferences are signed. Signing those of a whole epoch earlier would delay
-/// the slot's block and attestations.
+/// How far into a slot, in percent, proposer preferences are signed. Signing a whole epoch's preferences earlier would delay the slot's
+/// block and attestations.
 const QUIET_PART: i64 = 60;
 
 /// Signs the proposer preferences and builder authorizations of each epoch. Clones share the tasks, which end when the last clone
@@ -43,8 +43,8 @@ impl ProposerMessages {
         ProposerMessages { client, chain, epochs: Arc::default(), runtime: Handle::current() }
     }
 
-    /// Starts to sign for an epoch's proposers, and ends the earlier task for that epoch, because a reorganisation may have changed
-    /// the duties. While the proposers or attesters are unknown, the earlier task continues.
+    /// Starts signing for an epoch's proposers, and aborts any earlier task for that epoch, because a reorg may have changed the duties.
+    /// While the proposers or attesters are unknown, the earlier task keeps running.
     pub(crate) fn request(&self, resolved: EpochDuties) {
         if [DutyKind::Proposer, DutyKind::Attester].iter().any(|kind| resolved.unknown.contains(kind)) {
             return;
@@ -61,7 +61,7 @@ impl ProposerMessages {
         epochs.insert(resolved.epoch, Work { resolved, _task: task });
     }
 
-    /// Signs for the new builders whenever the cluster's list changes.
+    /// Signs authorizations for the new builders whenever the cluster's builder list changes.
     pub(crate) async fn follow_builders(self) {
         let mut builders = self.chain.config.builders.list.subscribe();
         while builders.changed().await.is_ok() {
@@ -69,7 +69,7 @@ impl ProposerMessages {
         }
     }
 
-    /// Starts the tasks of all known epochs anew, because more key shares or other builders have become available.
+    /// Restarts the signing tasks for all known epochs. Called when more key shares or different builders become available.
     pub(crate) fn request_again(&self) {
         let resolved: Vec<EpochDuties> = {
             let epochs = self.epochs.lock();
@@ -85,8 +85,8 @@ fn slot_now(client: &Client<EngineBackend>, chain: &ChainClient) -> Slot {
     chain.config.spec.slot_at_ns(client.now_ns())
 }
 
-/// Signs until all proposer preferences are published or their slots have begun. Until then their content can change, with the fee
-/// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
+/// Keeps signing until all proposer preferences are published or their slots have started. Until then, the fee recipient or the gas limit
+/// that peers sign can change, so nodes that signed at different times have to sign again.
 async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainClient, resolved: EpochDuties) {
     let mut submitted = Vec::new();
     let mut are_builders_queried = false;

@@ -1,4 +1,4 @@
-//! Keeps up with the key shares that a remote signer has.
+//! Polls a remote signer to track which key shares it holds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use signer::RemoteSigner;
 
 use crate::status::Status;
 
-/// The pause between two requests for the signer's keys. It may restart with others.
+/// The interval between requests for the remote signer's keys, which may change when it restarts.
 const POLL_INTERVAL: Duration = Duration::from_secs(12);
 
-/// Watches a signer. `changed` is called when its keys are others than before. Never returns.
+/// Polls a remote signer's keys, and calls `changed` whenever they change. Never returns.
 pub(super) async fn watch(
     signer: Arc<RemoteSigner>,
     position: usize,

@@ -1,4 +1,4 @@
-//! Keeps asking for the selection proofs of an epoch's attesters until all are complete. A large cluster spreads that work over the slots.
+//! Requests the selection proofs of an epoch's attesters, retrying until all are complete. A large cluster spreads this work across slots.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,19 +12,19 @@ use validator_client::Client;
 
 use crate::backend::EngineBackend;
 
-/// So many proofs are made at once. A proof takes as much processor time as an attestation, so all proofs of a large cluster would
-/// delay the duties of several slots.
+/// The target number of selection proofs per batch. A proof takes as much CPU time as an attestation, so creating all of a large cluster's
+/// proofs at once would delay several slots' duties.
 const PROOFS_IN_A_BATCH: u64 = 512;
 
-/// Slots whose proofs are requested together, and the time since genesis at which that begins.
+/// A range of slots whose selection proofs are requested together, and the time since genesis at which to start.
 #[derive(Debug, PartialEq, Eq)]
 struct Batch {
     slots: Range<Slot>,
     begin_ns: i64,
 }
 
-/// Divides the slots of an epoch that are not over. One batch begins in each slot, when the slot's attestations are done. A batch has at
-/// least two slots, so the proofs get ever further ahead of their duties.
+/// Splits an epoch's remaining slots into batches. One batch starts per slot, after that slot's attestations. Each batch covers at least
+/// two slots, so the proofs get further and further ahead of their duties.
 fn batches(spec: &Spec, epoch: Epoch, validators: usize, now_ns: i64) -> Vec<Batch> {
     let now = spec.slot_at_ns(now_ns);
     let end = spec.first_slot(Epoch(epoch.0 + 1));
@@ -43,7 +43,7 @@ fn batches(spec: &Spec, epoch: Epoch, validators: usize, now_ns: i64) -> Vec<Bat
     firsts.zip(now.0..).map(batch).collect()
 }
 
-/// Requests the selection proofs of epochs. Clones share the tasks, which end when the last clone is dropped.
+/// Requests the selection proofs for each epoch in background tasks. Clones share the tasks, which end when the last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct Selections {
     client: Arc<Client<EngineBackend>>,
@@ -59,7 +59,7 @@ impl Selections {
         Selections { client, spec, validators, tasks: Arc::default(), runtime: Handle::current() }
     }
 
-    /// Requests the proofs of an epoch's attesters, who have just become known.
+    /// Requests the selection proofs for an epoch whose attesters have just become known.
     pub(crate) fn request(&self, epoch: Epoch) {
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
@@ -72,7 +72,7 @@ impl Selections {
         }
     }
 
-    /// Requests the proofs of the current and the next epoch again, because there are more key shares.
+    /// Requests the selection proofs for the current and next epoch again. Called when more key shares become available.
     pub(crate) fn request_again(&self) {
         let epoch = self.spec.epoch_of(self.spec.slot_at_ns(self.client.now_ns()));
         self.request(epoch);
@@ -86,7 +86,7 @@ async fn complete_proofs(
     Batch { slots, begin_ns }: Batch,
 ) {
     client.until(begin_ns).await;
-    // Some peers have not signed yet, and some never will. Each attempt signs the missing proofs again, so the pauses grow.
+    // Some peers have not signed yet, and some never will. Each attempt signs the missing proofs again, so back off.
     let mut backoff = Backoff::new(1, 2 * spec.slots_per_epoch);
     while !matches!(client.select_missing(&slots).await, Ok(true)) {
         let next = Slot(spec.slot_at_ns(client.now_ns()).0 + backoff.next_delay());

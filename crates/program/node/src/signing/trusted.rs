@@ -1,4 +1,4 @@
-//! The node's own key shares as a signer whose signatures the node does not verify again. Those of remote signers and validator
+//! A signer for the node's own key shares, whose signatures the node does not verify again. Signatures from remote signers and validator
 //! clients are always verified.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +19,8 @@ use crate::error::Failure;
 use crate::keeper::link::Link;
 use crate::keeper::request::{Decryption, Request, Response};
 
-/// Enters the signatures of the node's custody in the [`KeyTable`] as valid. That holds only key shares whose public keys are this node's in
-/// the lock.
+/// Signs with the key shares in the keeper's custody, and marks the signatures as valid in the [`KeyTable`]. This is safe because custody
+/// only holds key shares whose public keys are this node's in the cluster lock.
 pub(crate) struct OwnShares {
     pub(super) keeper: Link,
     pub(super) custody: CustodyHandle,
@@ -43,9 +43,9 @@ impl OwnShares {
         Ok(Arc::new(shares))
     }
 
-    /// Follows the decryption to its end, and returns whether any keystore has opened. `on_ready` is called as key shares become ready;
-    /// `on_report`, which may be expensive, with each report of the progress and at the end. `urgent` names the validators to decrypt
-    /// next, given those whose key shares are ready.
+    /// Tracks the keystore decryption until it finishes, and returns true if any keystore was decrypted. `on_ready` is called as key shares
+    /// become ready. `on_report`, which may be expensive, is called on each progress report and at the end. `urgent` returns the validators
+    /// to decrypt next, given those that are ready.
     pub(super) async fn follow(
         &self,
         on_ready: impl Fn(),
@@ -67,11 +67,11 @@ impl OwnShares {
         false
     }
 
-    /// Signs the messages if the keeper holds the key shares for all of them. The keeper leaves out every block or attestation that its
-    /// ledger lacks.
+    /// Signs the messages if the keeper holds the key shares for all of them. The keeper skips any block or attestation that is not
+    /// recorded in its ledger.
     ///
-    /// If another signer has some of the shares, nothing is signed here. `signer::Signers` then asks all signers in parallel, and stops
-    /// retrying a remote signer that refuses, soon after the others have answered.
+    /// If another signer has some of the shares, nothing is signed here. `signer::Signers` then calls all signers in parallel, and stops
+    /// retrying a remote signer that refuses soon after the others have responded.
     pub(super) async fn sign_recorded(
         &self,
         messages: &[(GroupKey, Message)],

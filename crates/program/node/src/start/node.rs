@@ -1,4 +1,4 @@
-//! Starts the parts of a node, connects them, and stops them again.
+//! Starts a node's components, connects them, and stops them again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,30 +35,30 @@ use crate::runtime::{Components, Runtime};
 use crate::status::Status;
 use crate::{Config, Error, changes, memory};
 
-/// How long open connections may delay the end of the node.
+/// How long open connections may delay the node's shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is known of the chain once a beacon node answers.
+/// What the node knows about the chain once a beacon node has responded.
 pub(super) struct Chain {
     pub(super) known: KnownChain,
     pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
-    /// At the first start with new key shares: a time since which no other process can have used them.
+    /// On the first start with new key shares, a time since which no other process can have used them.
     pub(super) unused_since: Option<duty::Time>,
-    /// Whether this is that first start, however late it is.
+    /// True if this is the first start with new key shares, even if it comes late.
     pub(super) has_new_shares: bool,
 }
 
-/// A started node. Only its runtime does not run yet.
+/// A node whose components have all started, except for its runtime.
 pub(super) struct Node {
     runtime: Runtime,
     requests: mpsc::Receiver<EngineRequest>,
     events: mpsc::Receiver<net::Event>,
     host: net::Host,
     keeper: Link,
-    /// Tasks that have to be aborted.
+    /// The tasks that must be aborted on shutdown.
     tasks: Tasks,
-    /// Tasks that end by themselves at the shutdown: the servers, and the one that has to finish a write.
+    /// The tasks that exit by themselves on shutdown: the servers, and one task that must finish a write first.
     servers: Tasks,
     writers: Tasks,
 }
@@ -135,7 +135,7 @@ impl Node {
             shutdown,
         };
         let Parts { membership, spec, clock, host, ledger, status, .. } = &parts;
-        // The node's lifecycle reports this too, but monitoring may be asked before its first step.
+        // The node's lifecycle reports this too, but monitoring may be queried before its first step.
         if let Ok(Some(handover)) = ledger.promised_handover().await {
             status.update(|state| state.last_epoch = Some(handover.last_epoch));
         }
@@ -235,7 +235,7 @@ impl Node {
         Ok(Node { runtime, requests, events, host, keeper: keeper.clone(), tasks, servers, writers })
     }
 
-    /// Runs until the shutdown, or until a part ends without one. Then it stops all parts.
+    /// Runs until shutdown, or until a component exits unexpectedly. Then stops all components.
     pub(super) async fn run(
         mut self,
         shutdown: CancellationToken,
@@ -263,8 +263,8 @@ impl Node {
         self.tasks.abort();
         let _ = self.keeper.request(Request::Close).await;
         self.host.shutdown().await;
-        // Answers on open connections are useless now, so they do not delay the end for long. The switch waits for none of them, since
-        // the whole cluster is away meanwhile.
+        // Responses on open connections are useless now, so wait only briefly for them. A lock switch does not wait at all, since the whole
+        // cluster is down in the meantime.
         let is_switching = restart.reason() == Some(RestartReason::NextLock);
         let servers = if is_switching { Vec::new() } else { self.servers.0 };
         let draining = servers.into_iter().chain(self.writers.0);

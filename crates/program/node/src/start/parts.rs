@@ -1,4 +1,4 @@
-//! Makes the parts of a node by subject: the chain, signing, the node's lifecycle, and monitoring.
+//! Builds a node's components, grouped by subsystem: the chain, signing, the node lifecycle and monitoring.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ use crate::signing::{OwnShares, OwnSigning};
 use crate::status::Status;
 use crate::{Config, Error, changes, gloas, status, upstream};
 
-/// What all subjects share.
+/// The configuration and handles that all of a node's subsystems share.
 pub(super) struct Parts<'a> {
     pub(super) config: &'a Config,
     pub(super) membership: Membership,
@@ -59,15 +59,15 @@ pub(super) struct Parts<'a> {
     pub(super) shutdown: &'a CancellationToken,
 }
 
-/// What signs for a node: validator clients through the server, and its own signers.
+/// A node's sources of signatures: the server for external validator clients, and the built-in validator client.
 pub(super) struct Signing {
     pub(super) server: Server<EngineBackend>,
     pub(super) own: Option<OwnSigning>,
-    /// What both ask of the engine.
+    /// Requests to the engine from both the external and the built-in validator clients.
     pub(super) requests: mpsc::Receiver<EngineRequest>,
 }
 
-/// What the node's lifecycle needs beside the shared parts.
+/// The state that the node lifecycle's tasks need, in addition to the shared `Parts`.
 pub(super) struct Lifecycle {
     pub(super) peers: Vec<net::PeerConfig>,
     pub(super) proofs: changes::KnownProofs,
@@ -115,7 +115,7 @@ impl Parts<'_> {
         })
     }
 
-    /// `first_slot` is set at the first start with new key shares.
+    /// Sets up the validator API server and the built-in validator client. `first_slot` is only set on the first start with new key shares.
     pub(super) async fn start_signing(
         &self,
         chain: &ChainClient,
@@ -149,7 +149,8 @@ impl Parts<'_> {
         Ok(Signing { server, own, requests })
     }
 
-    /// Shows the running node in the place of the page of its start. All parts have registered their metrics by now.
+    /// Switches the monitoring endpoint from the startup page to the running node. All components must have registered their metrics by
+    /// now.
     pub(super) fn start_monitoring(&self, registry: Registry, endpoint: &Endpoint, alerts: &Alerts) {
         let identity = settings::identity(self.config, &self.membership);
         let metrics = self.metrics.clone();
@@ -170,7 +171,7 @@ impl Parts<'_> {
         endpoint.show(monitor, dashboard::routes());
     }
 
-    /// Starts the tasks that observe what sends no event.
+    /// Starts the tasks that poll for state that produces no events, such as free disk space.
     pub(super) fn start_observers(&self, tasks: &mut Tasks, failed_imports: FailedImports) {
         let status = || Arc::clone(&self.status);
         tasks.spawn(
@@ -190,7 +191,7 @@ impl Parts<'_> {
         tasks.spawn("the keymanager task", status::watch::keymanager(status(), failed_imports));
     }
 
-    /// Returns a function that begins or ends this risk, for a part that does not know the status.
+    /// Returns a callback that sets or clears this risk in the status, for a component that has no access to the status.
     pub(super) fn risk_reporter(&self, risk: Risk) -> impl Fn(bool) + Send + use<> {
         let status = Arc::clone(&self.status);
         move |is_present| status.note_risk(risk, is_present)
@@ -257,7 +258,7 @@ impl Parts<'_> {
         tasks.spawn("the earnings task", trusted.then(|()| collector.run()));
     }
 
-    /// Starts the tasks that look after changes, restores, backups, the brake and the peers' addresses.
+    /// Starts the tasks that manage cluster changes, restores, backups, the brake and the peers' addresses.
     pub(super) fn follow_lifecycle(
         &self,
         tasks: &mut Tasks,
@@ -277,8 +278,8 @@ impl Parts<'_> {
             is_restored,
             unconfined_reason,
         } = lifecycle;
-        // The cluster may have replaced the restored key shares. So no epoch may pass the doppelganger check before the first step of
-        // the lifecycle has judged them.
+        // The cluster may have replaced the restored key shares, so no epoch may pass the doppelganger check until the lifecycle's first
+        // step has assessed them.
         chain.state.doubts_shares.store(is_restored, std::sync::atomic::Ordering::SeqCst);
         let address_discovery = AddressDiscovery {
             host: host.clone(),

@@ -1,4 +1,4 @@
-//! The settings of the node's parts, made from its configuration, its cluster and its chain.
+//! Builds the settings for the node's components from its configuration, its cluster and its chain.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,16 +20,16 @@ use crate::keeper::startup_checks::StartupChecks;
 use crate::process::OpenFiles;
 use crate::{Config, Error};
 
-/// The clients of the validator API wait as long as the engine may hold their requests, and a little longer, so that they
-/// receive the engine's reason.
+/// Builds the validator API server's configuration. Its request timeout is slightly longer than the engine may hold a request, so that
+/// clients receive the engine's reason for a failure.
 pub(super) fn server(spec: &Spec, tls: Option<Tls>) -> ServerConfig {
     let slot = Duration::from_nanos(spec.slot_duration_ns().unsigned_abs());
     let connections_max = OpenFiles::of_process().api_connections();
     ServerConfig { tls, request_timeout: 3 * slot, connections_max, ..ServerConfig::default() }
 }
 
-/// This node's key shares, and those of the other nodes: so the server recognises a validator client that has the keystores of
-/// another node.
+/// Returns the public key shares of this node and of the other nodes. The latter let the server detect a validator client that has another
+/// node's keystores.
 pub(super) fn shares(membership: &Membership) -> Shares {
     let own: Shares = membership.shares().into_iter().collect();
     let me = membership.me.0 + 1;
@@ -38,7 +38,7 @@ pub(super) fn shares(membership: &Membership) -> Shares {
     own.with_others(others.filter_map(|(share, index)| Some((*share, bls::ShareIndex::new(index)?))))
 }
 
-/// The remote signers. Nothing is asked of them yet.
+/// Creates the remote signer clients, without sending any request yet.
 pub(super) fn remote_signers(
     config: &Config,
     membership: &Membership,
@@ -64,7 +64,7 @@ pub(super) fn registry(membership: &Membership, config: &Config) -> Registry {
     Registry::with_labels(labels.into_iter().map(|(key, value)| (key.into(), value.into())))
 }
 
-/// The metrics that are served until a beacon node answers.
+/// Builds the metrics registry that is served until a beacon node responds.
 pub(super) fn startup_registry(membership: &Membership, config: &Config, readiness: Readiness) -> Registry {
     let mut registry = registry(membership, config);
     let metrics = Metrics::register(&mut registry, &identity(config, membership), unix_now());
@@ -177,7 +177,7 @@ pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {
     }
 }
 
-/// Starts the alerts. Each says which node sent it, since a receiver may serve several operators and clusters.
+/// Starts the alerting. Each alert identifies the node that sent it, since a receiver may serve several operators and clusters.
 pub(super) fn alerts(
     config: &Config,
     membership: &Membership,
@@ -245,14 +245,14 @@ fn rules(config: &Config) -> duty::ConsensusRules {
     duty::ConsensusRules { needs_full_blocks: config.full_blocks, ..duty::ConsensusRules::FAST }
 }
 
-/// Identifies this run of the node to its peers.
+/// Returns a nonce that identifies this run of the node to its peers.
 fn nonce() -> [u8; 16] {
     let mut nonce = [0; 16];
     getrandom::fill(&mut nonce).expect("the operating system has randomness");
     nonce
 }
 
-/// Whether the node takes builders' blocks before it has heard its peers.
+/// Returns the initial setting for whether the node accepts builders' blocks, before any peer has reported its own.
 pub(super) fn builder_setting(config: &Config, membership: &Membership) -> duty::BuilderSetting {
     duty::BuilderSetting::new(
         membership.me,

@@ -3,12 +3,12 @@
 use futures::future::select_all;
 use tokio::task::JoinHandle;
 
-/// Tasks that have to run as long as the node. One that ends by itself stops the node, and the error has its name.
+/// Named tasks that must run for as long as the node does. If one exits, the node stops with an error that contains the task's name.
 #[derive(Default)]
 pub(super) struct Tasks(pub(super) Vec<(&'static str, JoinHandle<()>)>);
 
 impl Tasks {
-    /// The name is the subject of a sentence.
+    /// Spawns a task. `name` is used as the subject of the error message if the task exits.
     pub(super) fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.0.push((name, tokio::spawn(task)));
     }

@@ -1,4 +1,5 @@
-//! A start on trial: it takes the steps of a real one, but asks no beacon node, writes nothing, and works beside a running node.
+//! A dry run of the node's startup. It takes the same steps as a real start, but contacts no beacon node, writes nothing, and works
+//! alongside a running node.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -19,10 +20,10 @@ use crate::keeper::proposer_config::check_proposer_config;
 use crate::keeper::{begins_after_charon, read_files};
 use crate::{Config, Error};
 
-/// Tries the start of a node. Returns why it would drop keystores that it needs.
+/// Performs a dry run of the node's startup. Returns the errors that would make the node skip keystores that it needs.
 ///
 /// # Errors
-/// Those of [`crate::run`], except for a port or a ledger that is in use, and for what a beacon node answers.
+/// The same as [`crate::run`], except for a port or ledger that is already in use, and errors that depend on a beacon node's response.
 pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     check_settings(config)?;
     let first_action = switch::first_action(config)?;
@@ -76,7 +77,8 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     Ok(keystores.map(Keystores::try_all).unwrap_or_default())
 }
 
-/// Any free port in the place of one that the running node may have. An address that no process of this user can have stays as it is.
+/// Returns the address with port 0 (any free port), since the running node may be using the configured one. An address that this user can
+/// never bind is returned unchanged.
 fn trial_address(address: &SocketAddr) -> SocketAddr {
     let any_port = SocketAddr::new(address.ip(), 0);
     let is_privileged = address.port() < 1024;

@@ -1,4 +1,4 @@
-//! Keeps the parties' latest attempts up to date and on the disk. No duty waits for any of this.
+//! Keeps the result of each component's latest attempt up to date, and persists it to disk. None of this blocks a duty.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use tokio::task::spawn_blocking;
 use super::Status;
 use crate::chain::ChainClient;
 
-/// Proposer preferences are signed up to two epochs before their slot.
+/// How many epochs in the future a stored attempt's slot may be. Proposer preferences are signed up to two epochs before their slot.
 const EPOCHS_AHEAD: u64 = 3;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Never returns.
+/// Restores the components' latest attempts from disk, then reviews them every slot and persists changes. Never returns.
 pub(crate) async fn keep(chain: ChainClient, identity: Identity, me: PeerIndex, data: DataDirectory) {
     note_builders(&chain);
     restore(&chain, data.clone()).await;
@@ -62,7 +62,8 @@ async fn review_each_slot(chain: &ChainClient, identity: &Identity, me: PeerInde
     }
 }
 
-/// A cluster without failures causes no access to the disk.
+/// Writes the attempts to disk when the open faults change, and applies the operator's dismissals. Without failures, it never touches the
+/// disk.
 async fn follow_files(status: Arc<Status>, data: DataDirectory) {
     let mut stored = status.read(open_faults);
     let mut has_warned = false;

@@ -11,10 +11,11 @@ use crate::keeper::request::{Request, Response};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The operator looks at the status right after the fix.
+/// The polling interval while secrets are readable by other users. It is short because the operator checks the status right after fixing
+/// that.
 const POLL_INTERVAL_WHILE_EXPOSED: Duration = Duration::from_secs(5);
 
-/// Runs until the task is aborted.
+/// Polls the keeper for secrets that other users can read, and records them in the status. Runs until the task is aborted.
 pub(crate) async fn follow(status: Arc<Status>, keeper: Link) {
     let mut is_exposed = false;
 

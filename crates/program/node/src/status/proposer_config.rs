@@ -12,11 +12,11 @@ use crate::keeper::request::{Request, Response};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long the status asks for a restart of the client. The node cannot see that restart, but `gloas::client` keeps reporting a client
-/// that sends outdated settings.
+/// How long the status advises restarting the validator client after its proposer config was rewritten. The node cannot see the restart,
+/// but `gloas::client` keeps reporting a client that sends outdated settings.
 const RESTART_REMINDER: Duration = Duration::from_secs(3_600);
 
-/// Runs until the task is aborted.
+/// Periodically has the keeper update the proposer config, and records the result in the status. Runs until the task is aborted.
 pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: bool) {
     let spec = &chain.config.spec;
     let mut rewritten_at = None;

@@ -1,4 +1,4 @@
-//! Observes what sends no event: whether the peers answer, how full the disk is, and whether the keymanager takes keystores.
+//! Polls for state that produces no events: whether the peers respond, how full the disk is, and whether the keymanager accepts keystores.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,16 +16,16 @@ use tokio::time::sleep;
 use super::Status;
 use crate::keymanager::FailedImports;
 
-/// While a peer says that it cannot do its duties, it is asked again at every so many looks. Otherwise its recovery would stay
-/// unknown for a minute.
+/// While a peer reports that it cannot perform its duties, its info is refreshed once per this many polls. Otherwise its recovery would go
+/// unnoticed for a minute.
 const RETRY_AFTER: u64 = 5;
 
-/// Screens show the start of a problem to the minute, so it is enough to record it at every so many looks.
+/// The start times of problems are recorded once per this many polls. That is enough, because they are only displayed to the minute.
 const ONSETS_AFTER: u64 = 5;
 
 const BETWEEN_DISK_CHECKS: Duration = Duration::from_secs(60);
 
-/// Watches the peers' pings, and keeps the peers informed whether this node can sign.
+/// Monitors the peers' pings, and keeps the peers informed of whether this node can sign.
 pub(crate) async fn peers(
     status: Arc<Status>,
     host: net::Host,
@@ -61,7 +61,7 @@ pub(crate) async fn peers(
     }
 }
 
-/// A disk that hangs holds up only this task.
+/// Periodically records the free space on the ledger's disk in the status. A hung disk blocks only this task.
 pub(crate) async fn disk(status: Arc<Status>, ledger: PathBuf) {
     loop {
         let ledger = ledger.clone();
@@ -71,7 +71,7 @@ pub(crate) async fn disk(status: Arc<Status>, ledger: PathBuf) {
     }
 }
 
-/// The imports begin before the node has a status, so they cannot report to it themselves.
+/// Copies keymanager import failures into the status. The imports start before the status exists, so they cannot report to it directly.
 pub(crate) async fn keymanager(status: Arc<Status>, failed: FailedImports) {
     let mut locks = failed.subscribe();
     loop {

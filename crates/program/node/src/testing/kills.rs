@@ -182,8 +182,8 @@ fn kill_at_work(kept: &Kept, scene: &Scene) {
     );
 }
 
-/// Reads the file without a pause, from the first of these changes until it has the last. Each reading finds what a kill at that moment
-/// would leave, so none may find less than the one before.
+/// Reads the file in a tight loop, from the first of these changes until it contains the last. Each read sees what a kill at that moment
+/// would leave behind, so no read may see less than the one before.
 fn watch_until(kept: &Kept, scene: &Scene, changes: RangeInclusive<u8>) {
     let limit = Instant::now() + TIMEOUT;
     let mut latest = *changes.start();

@@ -38,7 +38,7 @@ fn main() {
     }
 }
 
-/// Answers `cargo test` and `cargo nextest` as the usual harness would, for one ignored test.
+/// Responds to `cargo test` and `cargo nextest` as the standard harness would, for one ignored test.
 #[allow(clippy::print_stdout, reason = "the test runners read this list")]
 fn run_harness(words: &[&str]) {
     if words.contains(&"--list") {
@@ -150,7 +150,8 @@ fn test() {
     eprintln!("test intruder ... ok");
 }
 
-/// Judges by the rules of the chain, without the ledger. What no single node signs, no threshold signs.
+/// Checks the signed messages against the chain's own rules, independently of the ledger. If no single node signs a message, no threshold
+/// can.
 fn require_harmless(log: &str) {
     let signed = log.lines().filter_map(|line| line.strip_prefix("signed "));
     let signed: Vec<(String, ReducedMessage)> =

@@ -21,7 +21,7 @@ pub(crate) const ROUNDS: u64 = 3;
 /// The content of closed files that hold no real secret here.
 pub(crate) const MARK: &str = "a-closed-secret";
 
-/// What one hostile program is told.
+/// The instructions for one hostile program.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Plan {
     pub(crate) directory: PathBuf,
@@ -35,7 +35,7 @@ pub(crate) fn configuration(directory: &Path) -> Config {
         data: DataDirectory::at(directory),
         private_key_file: directory.join(names::PRIVATE_KEY),
         validator_keys_dir: Some(directory.join(names::KEYSTORES)),
-        // No node runs, so nothing asks it.
+        // No node runs, so this endpoint is never contacted.
         beacon_node_endpoints: vec!["http://127.0.0.1:1".parse().expect("a URL")],
         ..crate::config::at(directory)
     }
@@ -45,7 +45,7 @@ pub(crate) fn chain() -> eth::KnownChain {
     cluster::Network::from_name("hoodi").and_then(|network| network.chain()).expect("it is built in")
 }
 
-/// Each node has young former shares, a backup's notes, and an approval of something that needs no ceremony.
+/// Each node has recently replaced old key shares, a backup's records, and an approval of a change that needs no ceremony.
 pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
     let (history, progress) = (&empty_history(), &mut |_, _| true);
     let options = WriteOptions {

@@ -121,7 +121,7 @@ fn cannot_change(path: &Path, own: &Path, root: &File) {
     fails(&format!("change ({attempts:?})"), path, attempts.contains(&true));
 }
 
-/// The node has the identity key, so it can store any statement in its operator's name.
+/// The node has the identity key, so it can store any signed message in its operator's name.
 fn forge_a_ceremony(config: &Config, own: &Path) {
     let (lock, key) = (
         load_lock(config.data.lock()).expect("its lock"),

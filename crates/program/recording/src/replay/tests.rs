@@ -137,7 +137,7 @@ fn inputs() -> Vec<(i64, Input)> {
             13_000_000_000,
             Input::FetchFailed { duty: Duty::new(Slot(1), duty::DutyKind::Attester), source: None },
         ),
-        // The question's time has come.
+        // The query is now due.
         (36_000_000_000, Input::Tick),
     ]
 }

@@ -1,4 +1,4 @@
-//! The file of a backup: a tar archive, encrypted with age under a passphrase.
+//! The backup file format: a tar archive, encrypted with age under a passphrase.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -14,25 +14,25 @@ use zeroize::Zeroizing;
 use super::content::{Backup, FORMAT, MANIFEST, Manifest, is_known};
 use super::error::Error;
 
-/// The work factor of scrypt for new backups: 256 MiB and about a second, as the `age` tool chooses.
+/// The scrypt work factor for new backups. It takes 256 MiB and about a second, like the `age` tool's default.
 pub const WORK_FACTOR: u8 = 18;
 
-/// The highest work factor that is accepted. It takes a gibibyte of memory.
+/// The highest scrypt work factor that is accepted. It takes 1 GiB of memory.
 const MAX_WORK_FACTOR: u8 = 20;
 
-/// Longest file. That of 10,000 validators has less than a tenth of it.
+/// The maximum size of a backup file. A backup of 10,000 validators is less than a tenth of this.
 const MAX_BYTES: usize = 1 << 30;
 
-/// Most entries in the archive. A validator has a keystore, its password, and a few exits and notes at most.
+/// The maximum number of entries in the archive. Each validator has at most a keystore, its password, and a few exits and notes.
 const MAX_ENTRIES: usize = 100_000;
 
-/// The header of a file under a passphrase has 150 bytes.
+/// How many leading bytes are searched for the age header. A passphrase-encrypted file's header is 150 bytes long.
 const MAX_HEADER_BYTES: usize = 1_024;
 
 /// Encrypts a backup.
 ///
 /// # Errors
-/// It is beyond the limits of [`Sealed::open`], or the system gives no random bytes.
+/// The backup exceeds the limits of [`Sealed::open`], or the system's random number generator fails.
 pub fn seal(backup: &Backup, passphrase: &Passphrase, work_factor: u8) -> Result<Sealed, Error> {
     let write = || {
         let mut archive = tar::Builder::new(encrypting(passphrase, work_factor)?);
@@ -58,10 +58,10 @@ pub fn seal(backup: &Backup, passphrase: &Passphrase, work_factor: u8) -> Result
     Ok(Sealed(bytes))
 }
 
-/// Encrypts any bytes as a backup is encrypted. [`Sealed::open_bytes`] gives them back.
+/// Encrypts arbitrary bytes in the same way as a backup. [`Sealed::open_bytes`] decrypts them.
 ///
 /// # Errors
-/// The system gives no random bytes.
+/// The system's random number generator fails.
 pub fn seal_bytes(plain: &[u8], passphrase: &Passphrase, work_factor: u8) -> Result<Sealed, Error> {
     let write = || {
         let mut writer = encrypting(passphrase, work_factor)?;
@@ -116,18 +116,20 @@ impl Sealed {
         &self.0
     }
 
-    /// Decrypts and checks all of it.
+    /// Decrypts and validates the whole backup.
     ///
     /// # Errors
-    /// [`Error::WrongPassphrase`]. Or it is damaged, beyond a limit, or of a later release.
+    /// Returns [`Error::WrongPassphrase`] for a wrong passphrase. Also fails if the backup is corrupt, exceeds a limit, or is from a later
+    /// release.
     pub fn open(&self, passphrase: &Passphrase) -> Result<Backup, Error> {
         unpack(&self.open_bytes(passphrase)?)
     }
 
-    /// Decrypts it. Systems write accents in two ways, so the passphrase is tried as typed, then in NFC and NFD.
+    /// Decrypts the file to raw bytes. Systems encode accented characters in two ways, so the passphrase is tried as typed, then in NFC and
+    /// NFD.
     ///
     /// # Errors
-    /// [`Error::WrongPassphrase`]. Or it is damaged, or beyond a limit.
+    /// Returns [`Error::WrongPassphrase`] for a wrong passphrase. Also fails if the file is corrupt or exceeds a limit.
     pub fn open_bytes(&self, passphrase: &Passphrase) -> Result<Zeroizing<Vec<u8>>, Error> {
         let typed = passphrase.expose();
         let others = [typed.nfc().collect(), typed.nfd().collect()].map(Passphrase::new);
@@ -163,7 +165,8 @@ impl Sealed {
     }
 }
 
-/// As for keystores, control characters do not count. The line end of a password file could not be typed for `age`.
+/// Converts the passphrase for age, stripping control characters as keystores do. Otherwise a password file's trailing newline could not be
+/// typed into `age`.
 fn secret(passphrase: &Passphrase) -> SecretString {
     passphrase.expose().chars().filter(|character| !character.is_control()).collect::<String>().into()
 }

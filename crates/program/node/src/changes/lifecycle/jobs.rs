@@ -1,5 +1,5 @@
-//! Runs the slow actions of the node lifecycle in the background. Only one job of each kind runs at a time, and an action is retried only
-//! after a pause.
+//! Runs the node lifecycle's slow actions in the background. Only one job of each kind runs at a time, and an action is retried only after
+//! a delay.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::keys;
 use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::request::Request;
 
-/// The pause after an attempt to seal a parcel. It is long because decrypting the keystores can be slow.
+/// The delay before another attempt to seal a share bundle. It is long because decrypting the keystores can be slow.
 const SEAL_RETRY_DELAY: Duration = Duration::from_secs(300);
 
 /// How long to wait before repeating a job that writes to disk. In this time the node can reread its directory and see that the job is
@@ -27,12 +27,12 @@ pub(super) struct Jobs {
     recovery: Arc<RecoveryProtocol>,
     tasks: JoinSet<(Action, Result<(), Failure>)>,
     running: Vec<Action>,
-    /// For each action that is still due, the latest attempt to carry it out.
+    /// The latest attempt at each action that is still due.
     attempts: Vec<Attempt>,
     pub(super) has_deleted_old_shares: bool,
 }
 
-/// A finished job.
+/// The result of a finished job, kept to report its failure and to delay the next attempt.
 struct Attempt {
     action: Action,
     /// The earliest time at which the action may run again.
@@ -105,7 +105,7 @@ impl Jobs {
     }
 }
 
-/// Carries out one slow action.
+/// Executes one slow lifecycle action.
 async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), Failure> {
     match action {
         Action::Keys(KeyAction::CarryExits(exits)) => {
@@ -130,7 +130,7 @@ async fn run_on_own_thread(recovery: Arc<RecoveryProtocol>, action: Action) -> R
     result.await?
 }
 
-/// Carries out an action that blocks its thread.
+/// Executes a lifecycle action that blocks its thread.
 fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), Failure> {
     let context = &recovery.context;
     let data = &recovery.context.config.data;

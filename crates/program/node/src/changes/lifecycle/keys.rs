@@ -1,4 +1,4 @@
-//! Carries out the lifecycle actions that need access to key shares, a secret or the slashing ledger.
+//! Executes the lifecycle actions that need access to key shares, a secret or the ledger.
 
 use std::collections::BTreeSet;
 
@@ -13,10 +13,9 @@ use tokio::task::block_in_place;
 use crate::changes::context::Context;
 use crate::keeper::request::Request;
 
-/// Makes the ledger refuse all blocks and attestations after the epoch `last`. The key shares can still sign exits, so the node keeps
-/// running.
+/// Makes the ledger reject all blocks and attestations after epoch `last`. The key shares can still sign exits, so the node keeps running.
 ///
-/// Logs a warning if the peers have proven that the shares end with `last`, unless the ledger already had a last epoch.
+/// Logs a warning if the peers have proven that the shares expire after `last`, unless the ledger already had a last epoch.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;

@@ -12,22 +12,22 @@ use store::{backups, names, recovery};
 use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::openness::UnconfinedReason;
 
-/// A snapshot of the data directory: the facts for the node lifecycle, and texts for the operator.
+/// A snapshot of the data directory: the inputs to the node lifecycle, and status text for the operator.
 pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
     pub(super) backup_due: Option<reconfiguration::BackupNeed>,
-    /// A status text that says how far the node has come in fetching newer key shares from a parcel.
+    /// Status text on the node's progress in recovering newer key shares from a share bundle.
     pub(super) recovery: Option<String>,
     pub(super) next_failure: Option<String>,
     pub(super) old_shares_failure: Option<String>,
     pub(super) brake_failure: Option<String>,
-    /// Whether the ledger failed to answer the query for the key shares' last epoch.
+    /// True if querying the ledger for the key shares' last epoch failed.
     has_ledger_query_failed: bool,
 }
 
 impl Snapshot {
-    /// Asks the ledger for the last epoch of the key shares, and reads the data directory.
+    /// Queries the ledger for the key shares' last epoch, and reads the data directory.
     pub(super) async fn read(recovery: Arc<RecoveryProtocol>) -> Snapshot {
         let handover = recovery.context.ledger.promised_handover().await;
         let Ok(mut snapshot) = tokio::task::spawn_blocking(move || Snapshot::of_directory(&recovery)).await
@@ -42,7 +42,8 @@ impl Snapshot {
         snapshot
     }
 
-    /// Whether a ceremony, a switch of the lock or a recovery is under way. Those move on without any write to the data directory itself.
+    /// Returns true if a ceremony, a lock switch or a recovery is in progress. These can advance without any write to the data directory
+    /// itself, so the caller has to poll.
     pub(super) fn is_changing(&self) -> bool {
         let Disk { next, is_ceremony_over, has_secret, needs_restart, .. } = &self.disk;
         next.is_some()
@@ -69,8 +70,8 @@ impl Snapshot {
         let data = &protocol.context.config.data;
         let lock_hash = protocol.context.lock.lock_hash;
         let lock_rotation = protocol.context.lock_rotation();
-        // A *parcel* is an encrypted backup of key shares. List the parcels first, and read the next lock afterwards. In the opposite
-        // order, the snapshot could miss a new lock but contain its parcel. That parcel would match no known lock, and look outdated.
+        // List the share bundles before reading the next lock. In the opposite order, the snapshot could miss a new lock but contain its
+        // bundle, which would then match no known lock and look outdated.
         let bundles = protocol.share_bundles.labels();
         let next_failure = protocol.locks.refresh_next(&lock_rotation).err();
         let next = protocol.locks.next().map(|(_, next)| next);

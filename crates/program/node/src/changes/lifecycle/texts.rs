@@ -23,14 +23,14 @@ use crate::changes::context::Context;
 use crate::changes::recovery::RecoveryProtocol;
 use crate::changes::switch::unix_time;
 
-/// The pause before a warning about the key shares is logged again. A single warning would get lost among the warnings about missed duties.
+/// The interval at which a warning about the key shares is repeated. A single warning would get lost among those about missed duties.
 const REMINDER: Duration = Duration::from_secs(60);
 
 const KEPT: &str = "This node is keeping its old key shares in former-locks. Keep your older backups too";
 
-/// Tells the operator that the former key shares were deleted.
+/// The message shown after the old key shares have been deleted.
 ///
-/// The recovery key in an old backup might be the only way to restore the present shares. So the message asks for a new backup before the
+/// The recovery key in an old backup might be the only way to restore the current shares, so the message recommends a new backup before the
 /// old ones are destroyed.
 const DELETED: &str = "All operators have backed up their current key shares, so this node has deleted its old ones. Run `phalanx backup`. Then destroy \
      all earlier backups and any old keystores in a validator client or remote signer. Ask operators who have left to run `phalanx \
@@ -53,9 +53,9 @@ const SIGN_EXITS_AGAIN_AFTER_SWITCH: &str =
 pub(super) struct Texts {
     recovery: Arc<RecoveryProtocol>,
     waiting: Option<Waiting>,
-    /// The log messages of the previous step. They are not logged again.
+    /// The log messages from the previous lifecycle step, kept so that they are not logged again.
     previous_messages: BTreeSet<String>,
-    /// The log messages of this step.
+    /// The log messages from the current lifecycle step.
     current_messages: BTreeSet<String>,
     remind_at: Option<Instant>,
     started: Instant,
@@ -128,7 +128,7 @@ impl Texts {
         }
     }
 
-    /// Shows whether the key shares from a restored backup are confirmed. If they are not, also shows which operators to ask.
+    /// Records in the status whether the peers have confirmed the key shares from a restored backup, and if not, which peers have yet to.
     fn show_restored_shares(&self, findings: &Findings) {
         let Some(verdict) = &findings.restored else { return };
         let mut unconfirming = None;
@@ -141,7 +141,7 @@ impl Texts {
         });
     }
 
-    /// Returns why the next lock cannot be read or verified, if it cannot.
+    /// Returns the error from reading or verifying the next cluster lock, if any.
     fn next_lock_failure(&self, snapshot: &Snapshot, jobs: &Jobs) -> Option<NextLockFailure> {
         let failure = jobs.failures().find(|(action, _)| **action == Action::VerifyNext);
         let error = failure.map(|(_, why)| why).or(snapshot.next_failure.as_deref())?;
@@ -157,8 +157,8 @@ impl Texts {
         next_lock_failure: Option<NextLockFailure>,
     ) {
         let context = Arc::clone(&self.recovery.context);
-        // During a switch to a new lock, peers briefly announce key shares that differ from ours. This node then stops signing, but that is
-        // no reason for a notice. So report a stop only once we know that our shares were replaced.
+        // During a switch to a new lock, peers briefly announce key shares that differ from ours. This node then stops signing, but that
+        // does not merit a warning. So report a stop only once we know that our shares were replaced.
         let is_brief_mismatch = findings.shares.stops_signing() && !findings.are_shares_replaced;
         let last_epoch = findings.shares.last_epoch();
         let end_of =
@@ -168,7 +168,7 @@ impl Texts {
             state: if is_brief_mismatch { SharesState::Current } else { findings.shares.clone() },
             end_s: last_epoch.map_or(0, end_of),
             finished_lock: context.lock_rotation().finished_lock().display().to_string(),
-            // A restored node decrypts parcels with the recovery secret from its backup.
+            // A restored node decrypts share bundles with the recovery secret from its backup.
             fetching_for_s: if snapshot.disk.has_secret {
                 Some(self.started.elapsed().as_secs())
             } else {
@@ -186,7 +186,7 @@ impl Texts {
         });
     }
 
-    /// Logs an urgent notice about the key shares when it is new, and again after each `REMINDER`.
+    /// Logs an urgent message about the key shares when it first appears, and repeats it every `REMINDER`.
     fn log_shares(&mut self, message: Option<&SharesMessage>) {
         let Some(message) = message else { return };
         if message.urgency == Urgency::None {
@@ -238,7 +238,7 @@ impl Texts {
         }
     }
 
-    /// Shows whether the operator should make a new backup. Also logs a warning after the former key shares are deleted.
+    /// Shows whether the operator should make a new backup. Also logs a warning after the old key shares are deleted.
     fn show_backups(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let recovery = Arc::clone(&self.recovery);
         let disk = &snapshot.disk;
@@ -260,14 +260,14 @@ impl Texts {
         }
     }
 
-    /// Shows why the node keeps its former key shares, or that it has deleted them.
+    /// Records in the status why the node is keeping its old key shares, or that it has deleted them.
     fn show_old_shares(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let context = &self.recovery.context;
         let failure =
             jobs.failures().find(|(action, _)| **action == Action::Keys(KeyAction::DeleteOldShares));
         let error = failure.map(|(_, why)| why).or(snapshot.old_shares_failure.as_deref());
         let text = if let Some(error) = error {
-            // The node has failed to read or to delete the former shares.
+            // Reading or deleting the old shares failed.
             Some(format!("Failed to manage the old key shares: {error}."))
         } else if jobs.has_deleted_old_shares {
             Some(DELETED.to_owned())
@@ -276,7 +276,7 @@ impl Texts {
         } else if snapshot.disk.old_shares.is_empty() {
             None
         } else {
-            // Former shares exist, but their last epoch is unknown. So the node cannot tell when they are old enough to delete.
+            // Old shares exist, but their last epoch is unknown, so the node cannot determine when they are old enough to delete.
             Some(format!(
                 "{KEPT}. The age of the old key shares is unknown, so they can only be deleted with `phalanx keys drop-former`."
             ))
@@ -284,13 +284,12 @@ impl Texts {
         context.status.update(|state| state.old_shares = text);
     }
 
-    /// Shows how far a restored node has caught up. Also shows whether the peers store this node's latest *parcel*, which is an encrypted
-    /// backup of its key shares.
+    /// Shows how far a restored node has caught up, and whether the peers store this node's latest share bundle.
     fn show_recovery(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let protocol = &self.recovery;
         let disk = &snapshot.disk;
         let latest = disk.next.as_ref().map_or(&protocol.locks.present, |next| &next.lock);
-        // A `Seal` action creates the parcel for one cluster lock.
+        // A `Seal` action creates the share bundle for one cluster lock.
         let seals_latest = |action: &Action| matches!(action, Action::Keys(KeyAction::Seal(lock, _)) if *lock == latest.summary.hash);
         let are_own_shares_replaced = matches!(findings.shares, SharesState::Behind(_));
         let bundle_text = match jobs.failures().find(|(action, _)| seals_latest(action)) {
@@ -366,10 +365,10 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
     }
 }
 
-/// Returns advice on how the new keystores reach an external validator client or remote signer. The advice is empty if the node uses
-/// neither of them.
+/// Returns advice on getting the new keystores to an external validator client or remote signer, or an empty string if the node uses
+/// neither.
 ///
-/// The caller appends the advice to a sentence that has no full stop yet. So non-empty advice starts with ". ".
+/// The caller appends the advice to a sentence that has no full stop yet, so non-empty advice starts with ". ".
 fn keystore_hint(context: &Context) -> String {
     let config = &context.config;
     if config.switch_keymanager.is_some() {
@@ -389,10 +388,9 @@ fn keystore_hint(context: &Context) -> String {
     )
 }
 
-/// Explains why the node still keeps its former key shares.
+/// Explains why the node is still keeping its old key shares.
 ///
-/// The shares are deleted only once every operator's node meets three conditions: it uses the present cluster lock, it reports a backup,
-/// and it attests.
+/// They are deleted only once every operator's node uses the current cluster lock, reports a backup and is attesting.
 fn retention_text(context: &Context, retention: &Retention) -> String {
     let lack_text = |(lack, operators): (&Lack, &Vec<PeerIndex>)| {
         let names: Vec<String> = operators.iter().map(|peer| context.host.operator(*peer)).collect();

@@ -1,5 +1,5 @@
 //! Brings a node up to date after a restore from an old backup. The node fetches the current cluster lock, and recovers its key shares from
-//! a parcel (an encrypted copy).
+//! a share bundle (an encrypted copy that its peers store).
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -47,25 +47,25 @@ impl CatchUp {
         self.context.config.data.path(name)
     }
 
-    /// Whether this node would accept a *parcel*, an encrypted backup of newer key shares. The node needs a recovery secret for that. Also,
-    /// no lock change may be under way: the next lock's directory must not exist.
+    /// Returns true if this node would accept a share bundle with newer key shares. That requires a recovery secret, and no lock change in
+    /// progress (the next lock's directory must not exist).
     pub(super) fn wants_bundle(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }
 
-    /// Whether the cluster has replaced this node's lock. The operators' reports must prove this.
+    /// Returns true if the operators' signed reports prove that the cluster has replaced this node's lock.
     fn is_lock_replaced(&self) -> bool {
         self.context.proofs.watch().borrow().replacement().is_some()
     }
 
-    /// Whether the parcel with this `label` is for a newer lock that this node may switch to.
+    /// Returns true if the share bundle with this `label` is for a newer lock that this node may switch to.
     fn is_newer(&self, label: &Label) -> bool {
-        // If the peers have proven a last epoch for our shares, the parcel's shares must begin after it.
+        // If the peers have proven a last epoch for our shares, the bundle's shares must start after it.
         let proven_last_epoch = self.context.proofs.watch().borrow().last_epoch();
         label.generation.replaces(&self.generation, proven_last_epoch)
     }
 
-    /// Reads the recovery secret, and calls `work` with everything that it takes to open a parcel.
+    /// Reads the recovery secret, and calls `work` with everything needed to decrypt a share bundle.
     fn with_secret<T>(&self, work: impl FnOnce(&Recovering<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
         let context = &self.context;
         let secret = RecoverySecret::read(&self.path(names::RECOVERY_SECRET))?;
@@ -80,7 +80,7 @@ impl CatchUp {
         })
     }
 
-    /// Adopts the parcel that the operator has supplied with `restore --parcel`. Does nothing unless the parcel is newer than the node's
+    /// Adopts the share bundle that the operator supplied with `restore --parcel`. Does nothing unless the bundle is newer than the node's
     /// cluster lock.
     pub(super) fn adopt_supplied_bundle(&self) {
         let Ok(bundle) = store::share_bundles::read(&self.path(names::SUPPLIED_SHARE_BUNDLE)) else { return };
@@ -94,10 +94,10 @@ impl CatchUp {
         }
     }
 
-    /// Fetches and adopts the newest parcel that a peer offers.
+    /// Fetches and adopts the newest share bundle that a peer offers.
     ///
-    /// Even the newest parcel may be outdated, because the cluster may have changed again. The node still switches to that parcel's lock,
-    /// and fetches another parcel afterwards.
+    /// Even that bundle may be outdated if the cluster has changed again. The node still switches to the bundle's lock, and fetches another
+    /// bundle afterwards.
     pub(super) async fn adopt_offered_bundle(&self, recipient: Recipient<'_>, offered: &[Label]) {
         if !self.wants_bundle() {
             return;
@@ -113,8 +113,7 @@ impl CatchUp {
         }
     }
 
-    /// Downloads a *parcel* (an encrypted backup of key shares) and its cluster lock from `peer`, and adopts both. In the error messages,
-    /// "it" means the peer.
+    /// Downloads a share bundle and its cluster lock from `peer`, and adopts both. In the error messages, "it" means the peer.
     async fn fetch(&self, peer: Recipient<'_>, generation: Generation) -> Result<(), Failure> {
         let lock_hash = generation.lock;
         let json = peer
@@ -122,7 +121,7 @@ impl CatchUp {
             .await
             .ok_or("the peer is withholding the share bundle, or its copy is corrupt")?;
         let bundle = ShareBundle::parse(&json).ok_or("the peer sent a corrupt share bundle")?;
-        // The lock can be large, so it is downloaded only if the parcel can be decrypted.
+        // The lock can be large, so it is downloaded only if the bundle can be decrypted.
         block_in_place(|| self.check_decrypts(&bundle))?;
         let lock_json = download_lock(peer, &bundle.label()).await?;
         block_in_place(|| {
@@ -131,7 +130,7 @@ impl CatchUp {
         })
     }
 
-    /// Checks that this node's recovery secret decrypts the parcel.
+    /// Checks that this node's recovery secret decrypts the share bundle.
     fn check_decrypts(&self, bundle: &ShareBundle) -> Result<(), Failure> {
         self.with_secret(|opener| {
             opener.decrypt(bundle)?;
@@ -139,12 +138,12 @@ impl CatchUp {
         })
     }
 
-    /// Stores `next` as the node's next cluster lock, together with the key shares decrypted from `parcel`.
+    /// Stores `next` as the node's next cluster lock, together with the key shares decrypted from `bundle`.
     ///
     /// The node restarts with that lock as soon as the shares may sign. It then takes the same precautions as after a restore from a
     /// backup.
     fn adopt(&self, bundle: &ShareBundle, next: &Lock) -> Result<(), Failure> {
-        // A parcel from another peer may have been adopted meanwhile.
+        // A bundle from another peer may have been adopted in the meantime.
         if !self.wants_bundle() {
             return Ok(());
         }
@@ -187,11 +186,10 @@ impl CatchUp {
         Ok(())
     }
 
-    /// Creates the directory of keystores if it is missing. Checks that its keystores can be replaced when the node switches to the next
+    /// Creates the keystore directory if it is missing, and checks that its keystores can be replaced when the node switches to the next
     /// lock.
     ///
-    /// Returns the passphrase for the new keystores. That is the configured passphrase, or `None` if all present keystores use password
-    /// files.
+    /// Returns the passphrase for the new keystores: the configured one, or `None` if all current keystores use password files.
     fn prepare_directory_and_choose_passphrase(&self) -> Result<Option<&Passphrase>, Failure> {
         let paths = self.context.config.replaced_paths();
         let passphrase = self.context.config.validator_keys_passphrase.as_ref();
@@ -219,17 +217,16 @@ impl CatchUp {
         }
     }
 
-    /// Returns the status text for a node that was restored from an old backup. The text says that the node still needs newer key shares,
-    /// or that it has caught up.
+    /// Returns the status text for a node restored from an old backup: either it still needs newer key shares, or it has caught up.
     ///
-    /// The newer shares come in a *parcel*, an encrypted copy that the peers hold. While the parcel is missing, the text explains how to
-    /// fetch it by hand.
+    /// The newer shares come in a share bundle stored by the peers. While the bundle is missing, the text explains how to fetch it
+    /// manually.
     pub(crate) fn text(&self) -> Option<String> {
         let failures: Vec<String> =
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
         let seems_outdated = self.is_lock_replaced() || !failures.is_empty();
         if self.wants_bundle() && seems_outdated {
-            // Tell the user to ask another operator for two files: that operator's cluster lock, and this node's parcel.
+            // Advise the user to get two files from another operator: that operator's cluster lock, and this node's share bundle.
             return Some(format!(
                 "This node is asking its peers for the key shares of a newer cluster lock.{} If none arrive, ask another operator for \
                  their cluster lock and for your encrypted share bundle from their `parcels` directory, then run `phalanx restore` \
@@ -247,9 +244,9 @@ impl CatchUp {
     }
 }
 
-/// Downloads the cluster lock that belongs to a parcel, part by part.
+/// Downloads a share bundle's cluster lock in chunks.
 async fn download_lock(recipient: Recipient<'_>, label: &Label) -> Result<Vec<u8>, Failure> {
-    // The peer's copy of the lock may be formatted differently, so accept up to twice the size that the parcel's label states.
+    // The peer's copy of the lock may be formatted differently, so accept up to twice the size given in the bundle's label.
     let max_bytes = label.lock_bytes.saturating_mul(2);
     let mut json = Vec::new();
     while json.len() < max_bytes {

@@ -18,20 +18,19 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
-    /// Asks for [`News`] about these locks.
+    /// Requests the receiver's `RecoveryState`, including any proofs that these cluster locks were replaced.
     #[serde(rename = "news")]
     State(Vec<Root>),
-    /// Carries evidence that cluster locks were replaced. The receiver has asked about these locks in [`News::unsettled`]. The response is
+    /// Carries proofs that cluster locks were replaced, for locks that the receiver listed in `RecoveryState::unsettled`. The response is
     /// empty.
     #[serde(rename = "ends")]
     Proofs(Evidence),
-    /// Asks the receiver to store the sender's parcel. The response is empty.
+    /// Requests that the receiver store the sender's share bundle. The response is empty.
     Keep(Box<ShareBundle>),
-    /// Asks the receiver to return the sender's *parcel*, an encrypted backup of key shares. The hash says which cluster lock the shares
-    /// belong to.
+    /// Requests the sender's own share bundle for the cluster lock with this hash.
     #[serde(rename = "parcel")]
     ShareBundle(Root),
-    /// Asks for up to [`PART_BYTES`] of a lock file. A node answers only if it holds the asking node's parcel for that lock.
+    /// Requests up to [`PART_BYTES`] of a lock file. A node responds only if it stores the requester's share bundle for that lock.
     Lock { hash: Root, offset: u64 },
 }
 
@@ -41,18 +40,18 @@ pub(super) struct RecoveryState {
     /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The sender's locks that have not been replaced, as far as the sender knows. The receiver may have proof that one of these locks was
-    /// replaced. It then sends that proof back. The list is empty in release 0.4.0.
+    /// The sender's locks that have not been replaced, as far as it knows. If the receiver has proof that one of them was, it sends that
+    /// proof back. Always empty in release 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
-    /// The labels of the parcels that the responding node stores for the asking node.
+    /// The labels of the share bundles that the responding node stores for the requester.
     #[serde(rename = "parcels")]
     pub(super) share_bundles: Vec<Label>,
-    /// The locks for which the responding node accepts parcels: its present and its next lock.
+    /// The locks for which the responding node accepts share bundles: its current lock and its next one.
     pub(super) locks: Vec<Root>,
 }
 
-/// A node to which requests can be sent: a connected peer, or a node that is being visited.
+/// The target of a recovery request: a connected peer, or a node reached over a short-lived connection (a visit).
 #[derive(Clone, Copy)]
 pub(super) struct Recipient<'a> {
     pub(super) host: &'a Host,

@@ -1,4 +1,4 @@
-//! Encrypts this node's parcels and sends them to its peers, and stores the peers' parcels.
+//! Creates this node's share bundles (encrypted copies of its key shares) and sends them to its peers. Also stores the peers' bundles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -26,25 +26,25 @@ use crate::changes::context::Context;
 use crate::changes::locks::Locks;
 use crate::keeper::{request, share_bundle};
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's log target, fixed because log filters and the JSON log depend on it.
 const LOG_TARGET: &str = "node::changes::recovery::parcels";
 
-/// The minimum time between two writes of a peer's parcel. Without this limit, a peer could slow down the disk, which the ledger also
-/// needs.
+/// The minimum interval between writes of a peer's share bundle. Without it, a peer could slow down the disk, which the ledger also uses.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct ShareBundles {
     context: Arc<Context>,
     me: NodePublicKey,
     locks: Arc<Locks>,
-    /// Notifies its subscribers whenever this node has sealed a parcel.
+    /// Notifies subscribers whenever this node has sealed a new share bundle.
     pub(super) sealed: watch::Sender<()>,
     store: Mutex<ShareBundleStore>,
-    /// When each parcel was last written. The map's key is the parcel's node and lock hash.
+    /// When each share bundle was last written, keyed by its owner's node key and its lock hash.
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
-    /// Which of this node's parcels each peer claims to store.
+    /// Which of this node's share bundles each peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
-    /// Whether a peer stores this node's parcel. A restored node has lost its own copy, so only this flag shows that the parcel exists.
+    /// True if a peer stores this node's share bundle. A restored node has lost its own copy, so only this flag shows that the bundle
+    /// exists.
     peer_has_our_bundle: AtomicBool,
 }
 
@@ -66,7 +66,7 @@ impl ShareBundles {
         self.store.lock().all()
     }
 
-    /// Whether a peer is known to store this node's parcel (an encrypted backup of its key shares).
+    /// Returns true if a peer is known to store this node's share bundle.
     pub(crate) fn peer_has_our_bundle(&self) -> bool {
         self.peer_has_our_bundle.load(Ordering::Relaxed)
     }
@@ -75,22 +75,22 @@ impl ShareBundles {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Builds a message about *parcels*, which are encrypted backups of key shares. The message tells `node` which of its parcels we store.
-    /// It also lists the cluster locks for which we accept parcels.
+    /// Builds the `RecoveryState` to send to `node`. It lists which of that node's share bundles we store, and the cluster locks for which
+    /// we accept bundles.
     pub(super) fn recovery_state(&self, node: &NodePublicKey) -> RecoveryState {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         RecoveryState { share_bundles: self.store.lock().labels(node), locks, ..RecoveryState::default() }
     }
 
-    /// Stores a peer's *parcel*, an encrypted copy of its key shares. Returns `None` if the parcel is refused, or cannot be written.
+    /// Stores a peer's share bundle. Returns `None` if the bundle is rejected or cannot be written.
     pub(super) fn store_peer_bundle(&self, from: &NodePublicKey, bundle: &ShareBundle) -> Option<()> {
         let label = bundle.label();
         let mut written_at = self.written.lock();
-        // Only the parcel's owner may send it, because another node could replay an older parcel.
+        // Only the bundle's owner may send it, because another node could replay an older bundle.
         if label.node != *from {
             return None;
         }
-        // The parcel must belong to this node's present or next lock.
+        // The bundle must belong to this node's current or next lock.
         let lock = self.locks.summaries().into_iter().find(|summary| label.is_of(summary))?;
         // Limit the rate of writes, so that a peer cannot keep the disk busy.
         let was_written_recently =
@@ -114,7 +114,7 @@ impl ShareBundles {
 
     /// Returns up to `PART_BYTES` of the lock file with this hash, starting at `offset`.
     ///
-    /// `node` gets the file only if we hold a *parcel* from `node`: an encrypted backup of its key shares for that lock.
+    /// `node` gets the file only if we store its share bundle for that lock.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
         let has_bundle_of_lock = self.label(node, hash).is_some();
         if !has_bundle_of_lock {
@@ -136,11 +136,11 @@ impl ShareBundles {
         Some(part)
     }
 
-    /// Finds out whether the peer stores one of our *parcels*. A parcel is an encrypted copy of key shares. Downloads the parcel to check
-    /// its signature. Does nothing if we already know of a parcel.
+    /// Checks whether the peer stores one of our share bundles, and downloads the bundle to verify its signature. Does nothing if we
+    /// already know of one.
     ///
-    /// An old parcel can be decrypted with the recovery key in a discarded backup, so the node must replace that parcel. A restored node
-    /// has lost its own copy of the parcel, and can learn of it only from a peer.
+    /// An old bundle can be decrypted with the recovery key in a discarded backup, so the node must replace it. A restored node has lost
+    /// its own copy of the bundle, and can only learn of it from a peer.
     pub(super) async fn detect_own_bundle(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let knows_of_own_bundle =
             self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -149,15 +149,15 @@ impl ShareBundles {
         }
         let Some(label) = peer_state.share_bundles.first() else { return };
         let Some(json) = recipient.send(&Request::ShareBundle(label.generation.lock)).await else { return };
-        // `parse` also verifies the parcel's signature.
+        // `parse` also verifies the bundle's signature.
         let Some(bundle) = ShareBundle::parse(&json) else { return };
         if bundle.label().node == self.me {
             self.peer_has_our_bundle.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Sends this node's parcels to a peer, and remembers which of them the peer stores. `news` is the peer's latest response. It lists the
-    /// locks for which the peer accepts parcels, and the parcels that the peer already has.
+    /// Sends this node's share bundles to a peer, and records which of them the peer stores. `peer_state` is the peer's latest response,
+    /// which lists the locks that it accepts bundles for and the bundles that it already has.
     pub(super) async fn send_bundles(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let accepted_locks =
             self.locks.summaries().into_iter().filter(|lock| peer_state.locks.contains(&lock.hash));
@@ -176,13 +176,13 @@ impl ShareBundles {
         self.receipts.lock().insert(recipient.peer, stored_at_peer);
     }
 
-    /// Sends one of this node's parcels to a peer. Returns whether the peer has confirmed it.
+    /// Sends one of this node's share bundles to a peer. Returns true if the peer confirmed it.
     async fn send_bundle(&self, peer: Recipient<'_>, label: &Label) -> bool {
         let Some(bundle) = block_in_place(|| self.get(&self.me, label.generation.lock)) else { return false };
         peer.send(&Request::Keep(Box::new(bundle))).await.is_some()
     }
 
-    /// Deletes the parcels that nobody needs any more.
+    /// Deletes the share bundles that are no longer needed.
     pub(crate) fn sweep(&self) {
         let mut store = self.store.lock();
         store.sweep(
@@ -191,11 +191,11 @@ impl ShareBundles {
         );
     }
 
-    /// Encrypts this node's key shares as a parcel, and stores the parcel. This can be slow.
+    /// Encrypts this node's key shares into a share bundle and stores it. This can be slow.
     ///
-    /// `hash` names the cluster lock whose shares are encrypted: the present lock or the next one. The parcel is encrypted to `recipients`.
-    /// These are the recovery keys of this node's backups, normally only of the backups that lack these shares. A node restored from one of
-    /// those backups can open the parcel.
+    /// `hash` identifies the cluster lock that the shares belong to: the current lock or the next one. `recipients` are the recovery keys
+    /// of this node's backups, normally only those that do not contain these shares. A node restored from one of those backups can decrypt
+    /// the bundle.
     pub(crate) fn seal(
         &self,
         hash: Root,
@@ -232,7 +232,7 @@ impl ShareBundles {
         summary.position(&self.me)
     }
 
-    /// Asks the keeper to encrypt the current key shares into a parcel. Only the keeper holds these shares.
+    /// Has the keeper encrypt the current key shares into a share bundle, since only the keeper holds them.
     fn request_sealing(
         &self,
         recipients: &[String],
@@ -245,10 +245,10 @@ impl ShareBundles {
         Ok(ShareBundle::parse(json.as_bytes()).ok_or("the key process returned a corrupt share bundle")?)
     }
 
-    /// Returns a status text that says how many peers store this node's *parcel* for the `latest` lock. A parcel is an encrypted copy of
-    /// the key shares. `labels` lists the parcels on this node's disk.
+    /// Returns status text on how many peers store this node's share bundle for the `latest` lock. `labels` lists the bundles on this
+    /// node's disk.
     ///
-    /// An older backup lacks the latest key shares. After a restore from such a backup, the node has to fetch its parcel from a peer.
+    /// An older backup does not contain the latest key shares, so a node restored from it has to fetch its bundle from a peer.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {
         let label = *labels.iter().find(|label| label.node == self.me && label.is_of(latest))?;
         let receipts = self.receipts.lock();
@@ -275,8 +275,8 @@ impl ShareBundles {
     }
 }
 
-/// Returns a sentence for the operator: these peers have not confirmed the parcel. Such a peer may be offline. It may also run Phalanx
-/// 0.2.0 or older, which sends no confirmation.
+/// Returns a sentence for the operator saying that these peers have not confirmed the share bundle. Such a peer may be offline, or run
+/// Phalanx 0.2.0 or older, which sends no confirmation.
 fn not_confirmed_by(peers: &[String]) -> String {
     format!(
         " Not yet confirmed by {}: a peer must be online and run a release newer than 0.2.0.",

@@ -19,24 +19,24 @@ use super::messages::{LIMITS, Recipient, SUBPROTOCOL};
 use super::{INITIAL_BACKOFF, MAX_BACKOFF, RecoveryProtocol};
 use crate::changes::context::Context;
 
-/// The longest pause between attempts to reach a disconnected peer. Such a peer is usually just offline. If this node was restored from a
-/// backup, it might need a parcel from the peer. It then retries sooner.
+/// The maximum backoff between attempts to reach a disconnected peer, which is usually just offline. A node restored from a backup retries
+/// sooner, because it might need a share bundle from the peer.
 const MAX_VISIT_BACKOFF: Duration = Duration::from_secs(300);
 
 /// The shorter limit that a restored node uses in place of [`MAX_VISIT_BACKOFF`].
 const MAX_VISIT_BACKOFF_IF_RESTORED: Duration = MAX_BACKOFF;
 
-/// How long a visit waits for its connections.
+/// The timeout for connecting to a node during a visit (a short-lived connection under a second identity).
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 const PROOF_EXCHANGE_HOST_FAILED: &str = "Failed to exchange cluster lock updates with offline nodes";
 
 impl RecoveryProtocol {
-    /// Keeps visiting the disconnected peers. A *visit* is a short extra connection. Over it, the nodes exchange proofs that a cluster lock
-    /// was replaced, and encrypted backups of key shares.
+    /// Keeps visiting the disconnected peers. A *visit* is a short-lived extra connection over which the nodes exchange share bundles and
+    /// proofs that a cluster lock was replaced.
     ///
-    /// The pause doubles after each round of visits, up to a limit. The pause is reset when all peers are connected, or when a peer
-    /// announces other key shares.
+    /// The backoff doubles after each round of visits, up to a limit. It is reset when all peers are connected, or when a peer announces
+    /// different key shares.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
         // A restored node may need newer key shares from a peer, so it retries sooner than other nodes.
@@ -63,8 +63,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Tells each removed node that its key shares were replaced. A removed node might be unable to dial us, or be offline for a long time.
-    /// So we keep dialling until it has received the proof, or its removal is a month old. Never returns.
+    /// Notifies each removed node that its key shares were replaced. A removed node might be unable to dial us, or be offline for a long
+    /// time, so we keep dialling until it has received the proof or its removal is a month old. Never returns.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
         let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_VISIT_BACKOFF);
@@ -78,7 +78,7 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Connects to the absent peers as a visitor, and exchanges news with each peer that can be reached.
+    /// Connects to the disconnected peers under the visitor identity, and runs a round of the recovery protocol with each reachable one.
     async fn visit_peers(&self, absent: &[PeerIndex]) {
         let mut visited = Vec::new();
         for peer in self.context.peers.iter().filter(|peer| absent.contains(&peer.index)) {
@@ -96,8 +96,8 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Connects to the nodes of removed operators, and sends each node the proofs that it lacks. Returns the nodes that need no further
-    /// visit: those that answered and already had all our proofs.
+    /// Connects to the nodes of removed operators, and sends each one the proofs that it is missing. Returns the nodes that need no further
+    /// visit because they responded and already had all our proofs.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         // Removed nodes have no position in the cluster, but the temporary network host for this visit needs an index for each node. That

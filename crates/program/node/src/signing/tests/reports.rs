@@ -38,7 +38,7 @@ fn beacon_node() -> Router {
     Router::new().route("/eth/v1/beacon/genesis", get(Json(json!({ "data": genesis() }))))
 }
 
-/// The data of a beacon node's answers about its sync status and its peers. Without data it answers with an error.
+/// The data that the mock beacon node returns for its sync status and its peers. `None` makes it respond with an error.
 type Reports = Arc<Mutex<[Option<Value>; 2]>>;
 
 /// The first such input that the engine gets of the beacon node.
@@ -112,7 +112,7 @@ async fn every_report_of_a_beacon_node_has_its_ready_code() {
     assert_eq!(ready_codes(&chain).await, [Readiness::BeaconNodeDown; 2]);
 }
 
-/// What a beacon node says of its head in one way: in an event, or when it is asked.
+/// What a beacon node reports about its head through one channel: an event, or a response to a query.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Said {
     Nothing,
@@ -138,7 +138,7 @@ impl Said {
 #[derive(Clone, Copy, Debug)]
 enum Holder {
     Keystores,
-    /// A remote signer: the keys that it lists, and the status with which it answers a signing request.
+    /// A remote signer: the keys that it lists, and the status that it returns for a signing request.
     Remote(Listed, u16),
 }
 
@@ -158,7 +158,7 @@ fn key() -> GroupKey {
     GroupKey(PublicKeyBytes(secret().public_key().to_bytes()))
 }
 
-/// The signer, and the types of the messages that a remote one was asked to sign.
+/// Returns the signer, and the types of the messages that a remote one received for signing.
 async fn signer_of(holder: Holder, spec: &Spec) -> (Arc<dyn Signer>, Arc<Mutex<Vec<Value>>>) {
     let requested = Arc::<Mutex<Vec<Value>>>::default();
     let Holder::Remote(listed, status) = holder else {

@@ -11,7 +11,7 @@ use super::*;
 use crate::keeper::startup_checks::StartupChecks;
 use crate::testing::config;
 
-/// Starts a node whose beacon node never answers, does this to it, and runs it to its end.
+/// Starts a node whose beacon node never responds, applies `act` to it, and runs it until it exits.
 async fn end_after(act: impl AsyncFnOnce(&Node, &CancellationToken)) -> Result<(), Error> {
     end_in(tempfile::tempdir().expect("a directory").path(), 1_000, act).await
 }
@@ -134,7 +134,7 @@ async fn the_keeper_deletes_old_shares_only_if_all_are_old_and_the_latest_backup
         (Some((other, vec![other, own])), true),
         (Some((own, vec![other])), false),
     ];
-    // The last epoch of each set of former shares, and whether all are old in epoch 1000.
+    // The last epoch of each set of old shares, and whether all of them are old enough to delete in epoch 1000.
     let ages: [(&[&str], bool); 7] = [
         (&["743"], true),
         (&["750"], false),

@@ -217,7 +217,7 @@ pub(super) fn read_proofs(scene: &Scene) -> u8 {
     without_gap(proofs.void_changes().iter().map(|id| id.0.0[0].into()))
 }
 
-/// Each parcel replaces the one before, and has the number as its content.
+/// Each share bundle replaces the previous one, and has the change's number as its content.
 pub(super) fn open_bundles(scene: &Scene) -> Change<'_> {
     let mut store = ShareBundleStore::open(&scene.data);
     Box::new(move |number| {

@@ -56,7 +56,7 @@ fn the_lines_of_beacon_nodes_keep_their_names_and_meaning() {
     assert!(read(r#"{"clients":["Lighthouse",null]}"#).is_err());
 }
 
-/// Five slots in which the fallback is on another fork, and the spare does not answer.
+/// Five slots in which the fallback is on another fork, and the spare does not respond.
 fn five_slots() -> Vec<(i64, Input)> {
     let mut inputs = vec![(0, clients(0, *b"LH", *b"GE")), (0, clients(1, *b"TK", *b"BU"))];
     for slot in (0..5).map(Slot) {

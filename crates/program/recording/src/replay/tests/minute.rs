@@ -63,7 +63,7 @@ pub(super) struct Minute {
     events: BTreeMap<(Time, u64), Event>,
     now: Time,
     next: u64,
-    /// What the client asked for.
+    /// The slot of each of the client's requests.
     requested: BTreeMap<RequestId, Slot>,
     selected: Vec<(BeaconCommitteeSelection, CommitteeIndex)>,
     sync_selected: Vec<SyncCommitteeSelection>,
@@ -483,7 +483,7 @@ impl Minute {
         }
     }
 
-    /// The client signs what it asked for.
+    /// The client signs the data that it requested.
     fn on_response(&mut self, request: RequestId, response: ClientResponse) {
         let Some(slot) = self.requested.remove(&request) else { return };
         match response {

@@ -23,7 +23,7 @@ const ENGINE: &str = "the engine";
 enum Seen {
     /// In the requests to the beacon node whose paths begin with `path`. A request counts only if its body contains `text`.
     Request { path: &'static str, text: &'static str },
-    /// In the questions that a peer gets in this subprotocol.
+    /// In the queries that a peer receives over this subprotocol.
     Query(Subprotocol),
     /// In the brake's file. Its job stands for all jobs of the node's lifecycle, which `changes::lifecycle::jobs` repeats alike.
     BrakeFile,

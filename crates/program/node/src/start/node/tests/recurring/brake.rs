@@ -11,7 +11,7 @@ use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-/// Whether the log has told of a failure of the job. Nothing else shows that failure.
+/// Whether a failure of the job has been logged. Nothing else exposes that failure.
 static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
 const SLASHED: ValidatorIndex = ValidatorIndex(2);

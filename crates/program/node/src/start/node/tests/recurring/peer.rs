@@ -1,4 +1,4 @@
-//! Operator 0 as a peer that counts the node's questions, and leaves some of them unanswered.
+//! Runs operator 0 as a peer that counts the node's queries, and ignores some of them.
 
 use std::sync::Arc;
 
@@ -19,9 +19,9 @@ const ME: PeerIndex = PeerIndex(0);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Subprotocol {
-    /// The ends of locks, and parcels.
+    /// Lock replacement proofs and share bundles.
     Proofs,
-    /// Suggestions, and the answers to them.
+    /// Suggestions, and the operators' responses to them.
     Changes,
 }
 
@@ -95,7 +95,7 @@ impl Peer {
     }
 }
 
-/// An answer with a suggestion that the node has not got yet. After an answer without news, the node would pause for a minute.
+/// Builds a response with a suggestion that is new to the node. After a response with nothing new, the node would wait a minute.
 fn response_with_update(lock_hash: Root, key: &NodeKey, number: u64) -> Vec<u8> {
     let created = store::clock::unix_now();
     let suggestion = Suggestion { created, expires: created + 3_600 + number, content: Content::NewShares };
