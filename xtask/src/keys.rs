@@ -67,7 +67,7 @@ const SECRETS: Rule = Rule {
     ],
 };
 
-/// A running node signs only through its handle, which asks the ledger itself.
+/// The rule that restricts direct use of keyrings. A running node signs only through its custody handle, which checks the ledger itself.
 const KEYRINGS: Rule = Rule {
     deed: "can sign without the handle of `custody`",
     names: &["Keyring", "keyrings"],

@@ -15,8 +15,8 @@ use crate::{name, package_of_tests, read, target};
 /// Where the copy is, below the root.
 const PLACE: &str = "target/known-bugs";
 
-/// The directories with crates, and their names in the copy. Cargo builds both workspaces in one place, where it tells crates apart by
-/// their paths below the root. So the two workspaces share the builds of other people's crates, but none of their own.
+/// The directories with crates, and their names in the copy. Cargo builds both workspaces in one target directory, where it distinguishes
+/// crates by their paths below the root. So the two workspaces share the builds of third-party crates, but none of their own.
 const RENAMED: [(&str, &str); 3] =
     [("crates", "crates-with-bugs"), ("testing", "testing-with-bugs"), ("xtask", "xtask-with-bugs")];
 

@@ -66,7 +66,7 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
     if !unexpected.is_empty() {
         eprintln!("{HELP}");
     }
-    // Who tests a part is told of outdated lines, but only what its mutants show makes it fail.
+    // A partial run reports outdated lines, but fails only on the results of its own mutants.
     let is_sound =
         !summaries.is_empty() && unexpected.is_empty() && (gone.is_empty() || options.part.is_some());
     if is_sound { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -163,7 +163,7 @@ impl Options {
         }
         // Skips doc tests: they are slow to compile and check nothing here.
         command.args(["--", "--tests"]);
-        // The slow tests notice mutants too. The conformance vectors lie outside the copy in which the mutants are built.
+        // The slow tests catch mutants too. The conformance vectors are outside the copy in which the mutants are built.
         command.args(["--", "--include-ignored", "--skip", "by_hand_", "--skip", "vectors"]);
         let status = command.status().ok()?;
         let is_time_over = left.is_some() && status.code().is_some_and(|code| TIME_IS_OVER.contains(&code));

@@ -1,4 +1,4 @@
-//! Answers of beacon nodes.
+//! Fuzzes the handling of beacon node responses.
 
 use std::cell::LazyCell;
 
@@ -42,7 +42,7 @@ pub(crate) fn client() -> Client {
         .expect("the configuration is good")
 }
 
-/// The request, the media type of the answer, and the answer.
+/// Checks the handling of one beacon node response. `bytes` selects the request and the response's headers, and supplies its body.
 pub(crate) fn check_response(bytes: &[u8]) {
     let mut choices = Choices(bytes);
     let query = choices.byte() % QUERIES;

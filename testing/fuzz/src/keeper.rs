@@ -1,4 +1,4 @@
-//! What a subverted node asks of its keeper's ledger and key shares: one request on each line.
+//! Fuzzes the requests that a compromised node can send to its keeper's ledger and key shares. The input has one request per line.
 
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fuzz::{TARGETS, Target, run};
 
-/// Changes of each input; `FUZZ_CHANGES` asks for more.
+/// The number of mutations of each corpus input. Set `FUZZ_CHANGES` for more.
 const CHANGES: usize = 20;
 /// No input of a few kilobytes may take longer. The limit is generous, for busy machines.
 const TIMEOUT: Duration = Duration::from_secs(60);

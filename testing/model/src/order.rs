@@ -1,20 +1,20 @@
-//! Reaches the same states in far fewer steps: rounds in order, without the parts of the past that no longer matter.
+//! Reaches the same states in far fewer steps, by running rounds in order and dropping history that no longer matters.
 //!
-//! Three rounds with signing and restarts have too many states. So the explorer takes only one of all interleavings of steps that lead to
+//! Three rounds with signing and restarts have too many states. So the explorer follows only one of all interleavings of steps that lead to
 //! the same messages:
 //!
 //! 1. Rounds come one after the other. A step depends on its own node, and on messages of its round and earlier ones. Messages stay, and
-//!    every condition asks for enough messages, never for their absence. So one node's step of an earlier round can move before another
+//!    every condition requires enough messages, never their absence. So one node's step of an earlier round can move before another
 //!    node's step of a later round. Within a round, ROUND_CHANGEs, PRE_PREPAREs, PREPAREs and COMMITs can come in this order, node by
-//!    node. In the protocol, f + 1 nodes in a later round pull others after them. The model lets a node enter a round without a
-//!    condition, which only allows more.
-//! 2. Decisions and signatures come last. Agreement never asks what was decided or signed. A node that has decided or restarted is
+//!    node. In the protocol, f + 1 nodes in a later round pull others after them. The model lets a node enter a round
+//!    unconditionally, which only allows more behaviours.
+//! 2. Decisions and signatures come last. Agreement never depends on what was decided or signed. A node that has decided or restarted is
 //!    silent, and any node may be silent at any time.
-//! 3. The past is forgotten. Later steps can ask only three things about a finished round: what each node prepared last, which values
+//! 3. The past is forgotten. Later steps depend on only three things about a finished round: what each node prepared last, which values
 //!    have a quorum of PREPAREs, and which have a quorum of COMMITs.
 //!
-//! The properties speak only of messages that exist and of what nodes hold. So a property that breaks in one interleaving breaks in all.
-//! A test confirms this for two rounds, and the extended run takes all interleavings of three rounds without signing.
+//! The properties refer only to messages that exist and to what nodes hold. So a property that breaks in one interleaving breaks in all. A
+//! test confirms this for two rounds, and the extended run covers all interleavings of three rounds without signing.
 
 use std::ops::RangeInclusive;
 

@@ -41,9 +41,9 @@ pub enum StartMistake {
     StoredSource,
     /// Nothing is stored.
     NothingStored,
-    /// The answer of a single peer is enough.
+    /// The node accepts a single peer's response as enough.
     OneResponse,
-    /// A peer that was restored itself answers as if it had seen everything.
+    /// A peer that was itself restored responds as if it had seen everything.
     RestoredPeer,
     /// A node that learns that its ledger was an old one still believes that peers saw all the rest.
     HalfTheTruth,
@@ -96,7 +96,7 @@ struct Starting {
     ahead: i8,
     /// What the beacon node had justified at the start.
     justified: u8,
-    /// All that may be missing in the ledger was signed by that slot of its clock. None: it cannot tell.
+    /// The slot, by the node's clock, by which everything that may be missing from its ledger was signed. `None` if the node does not know.
     missing_until: Option<u8>,
     /// Whether peers have shown that the ledger is an old one.
     is_old: bool,
@@ -118,7 +118,7 @@ pub enum StartAction {
     SetClock,
     /// Peers' clocks and the beacon node's head confirm the time.
     ConfirmTime,
-    /// As many peers answer as may lie and one more. The only honest one among them was there since that slot.
+    /// f + 1 peers respond. The only honest one among them has been listening since the slot `since`.
     Responds { since: u8 },
 }
 
@@ -312,7 +312,7 @@ impl Starting {
     }
 }
 
-/// Whether a node that began in a slot and could ask nobody may sign that before two epochs have passed.
+/// Whether a node that started in slot `began` and could reach no peer may sign `message` before two epochs have passed.
 pub fn may_sign_after_start(began: u8, message: Message) -> bool {
     let scope = StartScope { has_faults: true, wrong_clock: 0, mistake: None };
     let process = Starting { missing_until: Some(began), ..Starting::new(&scope, began, 0, 0) };

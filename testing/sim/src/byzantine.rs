@@ -69,7 +69,7 @@ pub enum Liar {
     OnlyLeader,
     /// Requests values without end.
     RequestFlooder,
-    /// Asks some peers to skip rounds, and floods them with skips.
+    /// Sends round skip requests to only some peers, and floods them with skips.
     Skipper,
     /// Names values and withholds them.
     Withholder,

@@ -47,7 +47,7 @@ pub struct Outcome {
     pub lies: u64,
     /// The hash of all events.
     pub hash: [u8; 32],
-    /// All events, if they were asked for.
+    /// A log of all events, if logging was requested.
     pub lines: Vec<String>,
 }
 

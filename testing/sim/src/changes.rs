@@ -1,11 +1,11 @@
-//! Simulated suggestions and approvals: the boards of a cluster, with lost messages, crashes, wrong clocks and liars.
+//! Simulates suggestions and approvals in a cluster's suggestion pools, with lost messages, crashes, wrong clocks and liars.
 //!
 //! ```text
-//!   seed ──► operators suggest, approve and decline amid faults ──► the faults end, the liars go on ──► one more change
-//!                                        a change of shares that was agreed ──► a simulated ceremony (`ceremony`)
+//!   seed ──► operators suggest, approve and decline amid faults ──► the faults end, the liars continue ──► one more change
+//!                                        an agreed change of key shares ──► a simulated ceremony (`ceremony`)
 //! ```
 //!
-//! Statements have real signatures. Those of key shares are hashes, and a ceremony is only its beginning, each node's
+//! The operators' messages have real signatures. Key share signatures are just hashes, and a ceremony is reduced to its start, each node's
 //! signature of the lock, and its end.
 
 mod checker;
@@ -36,11 +36,11 @@ pub struct Outcome {
     pub has_new_lock: bool,
     /// How the ceremony ended, if new shares were agreed.
     pub ceremony: Option<ceremony::End>,
-    /// Statements that honest nodes refused.
+    /// The number of signed messages that honest nodes rejected.
     pub refused: u64,
     /// The hash of all events.
     pub hash: [u8; 32],
-    /// All events, if they were asked for.
+    /// A log of all events, if logging was requested.
     pub lines: Vec<String>,
 }
 

@@ -67,17 +67,17 @@ impl Checker {
         self.violation.as_ref()
     }
 
-    /// Whether a node published the duty of the seat.
+    /// Whether any node published the duty for this assignment.
     pub fn is_published(&self, duty: Duty, assignment: impl Into<Assignment>) -> bool {
         self.publishers(duty, assignment) > 0
     }
 
-    /// The nodes that published the duty of the seat.
+    /// Returns the number of nodes that published the duty for this assignment.
     pub fn publishers(&self, duty: Duty, assignment: impl Into<Assignment>) -> usize {
         self.combination.publishers(duty, assignment.into())
     }
 
-    /// Whether the node published the duty of the seat.
+    /// Whether `node` published the duty for this assignment.
     pub(crate) fn has_published(&self, node: usize, duty: Duty, assignment: Assignment) -> bool {
         self.combination.has_published(node, duty, assignment)
     }
@@ -88,12 +88,12 @@ impl Checker {
         self.released.has_voted_otherwise(&assignment.key, epoch, &roots)
     }
 
-    /// The seats for which the duty was published.
+    /// Returns the assignments for which the duty was published.
     pub fn published_assignments(&self, duty: Duty) -> Vec<Assignment> {
         self.combination.published_assignments(duty).collect()
     }
 
-    /// Every duty and seat that an honest node has published.
+    /// Returns every duty and assignment that an honest node has published.
     pub(crate) fn all_published(&self) -> impl Iterator<Item = (Duty, Assignment)> {
         self.combination.all_published()
     }

@@ -1,6 +1,6 @@
-//! Counts which inputs, outputs, notices, refusals and reasons the honest nodes of a world reach.
+//! Counts which inputs, outputs, events, rejections and reasons the honest nodes of a world reach.
 //!
-//! The lists of cases are derived from the types (`coverage/kinds.rs`), so a new reason, refusal or notice is always on them.
+//! The lists of cases are derived from the types (`coverage/kinds.rs`), so a new reason, rejection or event is always included.
 
 mod expected;
 mod kinds;
@@ -18,7 +18,7 @@ pub enum Case {
     Input(InputKind),
     /// An engine gave this output.
     Output(OutputKind),
-    /// An engine gave this notice.
+    /// An engine emitted this event.
     Event(EventKind),
     /// An engine sent this consensus message.
     Message(MessageKind),

@@ -35,17 +35,17 @@ pub enum Fault {
     Isolated,
     /// The network is partitioned in two; a bit for each node says on which side it is.
     Split(u16),
-    /// The next node receives nothing from this one, and neither notices.
+    /// The next node receives nothing from this one, and neither detects the loss.
     OneWayLoss,
-    /// The node receives nothing, and no node notices.
+    /// The node receives nothing, and no node detects the loss.
     ReceivesNothing,
     /// All connections work again.
     Heal,
-    /// The beacon node does not answer.
+    /// The beacon node does not respond.
     BeaconDown,
     /// The beacon nodes work again.
     BeaconUp,
-    /// The beacon node takes so many milliseconds to answer.
+    /// The beacon node takes this many milliseconds to respond.
     BeaconSlow(i64),
     /// The beacon node takes so many milliseconds more to build a block.
     BuildsSlowly(i64),
@@ -82,7 +82,7 @@ pub enum Fault {
     Endpoint(usize, EndpointFault),
     /// The beacon node's blocks have a foreign fee recipient.
     ForeignFees,
-    /// The beacon node answers with invalid data.
+    /// The beacon node responds with invalid data.
     InvalidData(InvalidData),
     /// The beacon node has not seen the latest block or payload, or says so (Gloas).
     Sees(SeenBlock),

@@ -1,8 +1,9 @@
-//! Worlds that play the lifecycle of a cluster by epochs: changes, backups, restores, snapshots, exits, the brake, kills, failing disks,
-//! homes without an open port, and a liar (docs/protocol/simulator.md).
+//! Simulates the lifecycle of a cluster epoch by epoch: changes, backups, restores, snapshots, exits, the brake, kills, failing disks, home
+//! networks without an open port, and a liar (docs/protocol/simulator.md).
 //!
-//! Each node runs the product's `reconfiguration::start`, `reconfiguration::switch` and `reconfiguration::lifecycle::Lifecycle`, with its ends, parcels, waits and
-//! ledger. Ceremonies and duties are abstract, disks are values, and backups are their copies.
+//! Each node runs the production `reconfiguration::start`, `reconfiguration::switch` and `reconfiguration::lifecycle::Lifecycle`, with its
+//! replacement proofs, share bundles, waits and ledger. Ceremonies and duties are abstract, disks are plain values, and backups are copies
+//! of them.
 
 mod changes;
 mod checker;
@@ -35,7 +36,7 @@ const QUIET_EPOCHS: usize = 8;
 /// The most epochs that nodes get for their switches meanwhile.
 const SWITCH_EPOCHS: usize = 80;
 
-/// How many remedies in a row a node may need. A restored backup can bring an older trouble back.
+/// How many fixes in a row a node may need. Restoring a backup can bring back an older problem.
 const FIX_ROUNDS: usize = 4;
 
 /// How a world has ended.
@@ -49,7 +50,7 @@ pub struct Outcome {
     pub counts: Counts,
     /// The states in which the key shares of honest nodes have been.
     pub states: Vec<Discriminant<SharesState>>,
-    /// The remedies that the operators have followed after the faults.
+    /// The fixes that the operators applied after the faults.
     pub fixes: Vec<Fix>,
     /// The events that the proof speaks of.
     pub trace: crate::trace::Trace,
@@ -110,7 +111,7 @@ fn pass_epoch(world: &mut World) -> Result<(), Invariant> {
     all.clone().for_each(|at| world.live(at, false));
     world.talk_all();
     all.clone().for_each(|at| world.live(at, false));
-    // A node that waits goes by what its peers say after they have acted on this epoch's news.
+    // A waiting node relies on what its peers report after they have acted on this epoch's updates.
     world.waiting_nodes().into_iter().for_each(|at| world.live(at, false));
     world.do_duties();
     world.check_deeds()?;

@@ -32,7 +32,7 @@ const BEFORE_SLOT_MS: i64 = 500;
 /// The random streams with which a difference must repeat.
 const STREAMS: u64 = 4;
 
-/// A round trip over lines with a longer delay outlasts the first patience.
+/// The one-way delay above which a network link counts as slow. A round trip then exceeds the first timeout.
 const SLOW_LINE_MS: i64 = 500;
 
 /// A block that is decided later in its slot had a slow leader.
@@ -55,7 +55,7 @@ pub enum Difference {
     BuilderFailed,
     /// A liar has led a round of a duty that has only seconds.
     LiarLed,
-    /// The lines were slower than patience. This never excuses an attestation.
+    /// The network links were slower than the timeout. This never excuses a missed attestation.
     SlowLines,
     /// The old rules have waited for a slow leader's block, and the new ones have decided none.
     SlowLeader,

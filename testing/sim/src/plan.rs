@@ -314,7 +314,7 @@ fn lasting_faults(base: u64, nodes: usize, faults_end: u64, first: usize) -> Vec
     planned.collect()
 }
 
-/// In one world of twenty the keys were split, and the former client may go on attesting for some epochs.
+/// In one world in twenty, the keys were split, and the previous validator client may keep attesting for some epochs.
 fn split_keys(base: u64) -> Option<SplitKeys> {
     let mut random = Random::new(base ^ 0x05b1_17ed);
     let other_client_until = [None, Some(Epoch(1)), Some(Epoch(2))][random.below(3)];

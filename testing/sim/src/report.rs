@@ -53,7 +53,7 @@ pub(crate) fn failure(least: &Plan, slots: u64) -> String {
     text
 }
 
-/// The log lines about the duty in question, or the last ones.
+/// Returns the last log lines about the duty mentioned in `detail`, or the last lines overall if it mentions none.
 fn lines_about<'a>(outcome: &'a Outcome, detail: &str) -> Vec<&'a String> {
     let is_duty = |word: &&str| word.split_once('/').is_some_and(|(slot, _)| slot.parse::<u64>().is_ok());
     let mut words = detail.split([' ', ',', ':']);

@@ -1,4 +1,4 @@
-//! Everyday trouble of one node. It must cost no vote.
+//! Routine faults of a single node, which must not cause any missed attestation.
 
 mod running;
 
@@ -7,7 +7,7 @@ use crate::world::fake::Random;
 /// An everyday problem of one node, in the time in which no duty may be missed. Times are within a slot, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoutineFault {
-    /// Its beacon node takes two and a half seconds to answer.
+    /// The node's beacon node takes 2.5 seconds to respond.
     SlowBeacon,
     /// It restarts in the middle of a slot.
     Restart {
@@ -25,7 +25,7 @@ pub enum RoutineFault {
     Reorganisation {
         /// When in the last slot.
         at_ms: i64,
-        /// How long all beacon nodes take to answer.
+        /// How long all beacon nodes take to respond.
         delay_ms: i64,
     },
     /// It is restored from a backup as an epoch begins.
@@ -69,7 +69,7 @@ impl RoutineFault {
         matches!(self, RoutineFault::Rollback { .. } | RoutineFault::Duplicate { .. })
     }
 
-    /// Whether nodes that are not in trouble themselves lose connections.
+    /// Whether the fault also makes healthy nodes lose connections.
     pub(crate) fn breaks_connections(self) -> bool {
         matches!(self, RoutineFault::Flapping { .. } | RoutineFault::Duplicate { .. })
     }

@@ -14,8 +14,8 @@ use crate::routine_fault::RoutineFault;
 use crate::trace::Trace;
 use crate::world::{Stage, World};
 
-/// Slots after the end of the faults in which duties may still be missed: nodes connect again, and without head events it takes some
-/// slots until they ask for their duties again.
+/// The number of slots after the faults end in which duties may still be missed. Nodes have to reconnect, and without head events it takes
+/// a few slots until they fetch their duties again.
 const RECOVERY_SLOTS: u64 = 4;
 
 /// Slots at the end whose duties may not be finished.
@@ -36,7 +36,7 @@ pub struct Outcome {
     pub costs: Costs,
     /// The cases that honest nodes reached.
     pub reached: WorldCoverage,
-    /// The log's lines, if they were asked for.
+    /// The log lines, if logging was requested.
     pub lines: Vec<String>,
 }
 
@@ -165,7 +165,7 @@ fn check_recovery(world: &World, votes: Range<u64>) -> Result<(), Violation> {
     if world.routine_fault.is_some() {
         return world.check_nobody_waits();
     }
-    // Clients ask for selection proofs as an epoch begins. Lost ones are missing until the next.
+    // Clients request selection proofs at the start of an epoch. Lost proofs stay missing until the next one.
     let epoch = world.spec.slots_per_epoch;
     let next_epoch = votes.start.next_multiple_of(epoch);
     assert!(QUIET_SLOTS >= epoch + RECOVERY_SLOTS + LAST_SLOTS);

@@ -18,7 +18,7 @@ use crate::search::{BATCH, Search};
 /// Failures after which a sweep stops.
 const MAX_FAILURES: usize = 3;
 
-/// Slots of a world, unless others are asked for.
+/// The default number of slots that a world runs for.
 pub(crate) const SLOTS: u64 = 32;
 
 /// Which worlds to run.

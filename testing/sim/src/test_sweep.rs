@@ -1,6 +1,6 @@
 //! Decides how many random worlds a test runs.
 
-/// The variable that asks for the long ends of all sweeps. The release check and `cargo xtask known-bugs` set it.
+/// The environment variable that makes all sweeps run at full length. The release check and `cargo xtask known-bugs` set it.
 const LONG_SWEEPS: &str = "PHALANX_LONG_SWEEPS";
 
 /// The number of worlds for a test: `short` before a merge, and `long` before a release.

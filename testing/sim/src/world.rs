@@ -159,7 +159,7 @@ pub struct Node {
     pub client: Client,
     /// What its validator client keeps.
     pub memory: Memory,
-    /// Whether it tells its peers that it accepts several contributions of one validator. None if it tells nothing.
+    /// Whether the node announces to its peers that it accepts several contributions from one validator. `None` if it announces nothing.
     pub reads_plurals: Option<bool>,
     /// How it lies when it leads.
     pub lie: Option<Lie>,
@@ -179,13 +179,13 @@ pub struct Node {
     pub workers_are_lost: bool,
     /// The fee recipient of its cluster lock.
     pub fee_recipient: Address,
-    /// Its notices.
+    /// The events that the node's engine has emitted, each with its time.
     pub events: Vec<(Time, EngineEvent)>,
     /// The requests that it refused.
     pub rejections: Vec<(Time, ClientAction, Reason)>,
-    /// Its answers to submissions, by item.
+    /// The node's responses to its validator client's submissions, with one result per item.
     pub received: Vec<(ClientAction, Vec<Result<(), Reason>>)>,
-    /// Its answers about which validators aggregate.
+    /// The node's responses to queries about which validators aggregate.
     pub verdicts: Vec<(ClientAction, Vec<bool>)>,
     /// When it sent builder registrations.
     pub registrations: Vec<(Time, Epoch)>,
@@ -228,7 +228,7 @@ enum Event {
     Wake(usize),
     /// A node compares wall time with its clock.
     CompareWallTime(usize),
-    /// A node that asked for it is restarted, unless it has crashed since.
+    /// Restarts a node that requested a restart, unless it has crashed since.
     Restart { node: usize, restarts: u32 },
     /// Two nodes connect.
     Connect(usize, usize),

@@ -8,7 +8,7 @@ use super::program::sources;
 use super::{Release, output};
 use crate::crash_sweep::cargo;
 
-/// How the names of files with licences and notices begin.
+/// The file name prefixes of licence and notice files.
 const NAMES: [&str; 6] = ["license", "licence", "copying", "copyright", "notice", "unlicense"];
 
 /// A crate in the program.

@@ -1,6 +1,6 @@
-//! Finds what tests need from outside the repository. `.ci/inputs` fetches or makes these inputs.
+//! Locates the inputs that tests need from outside the repository. `.ci/inputs` fetches or generates them.
 //!
-//! A test that needs an input is ignored, with the input as its reason. It fails if it is asked for and the input is missing.
+//! A test that needs an input is ignored, with the input as its reason. If it is run explicitly and the input is missing, it fails.
 
 #![forbid(unsafe_code)]
 

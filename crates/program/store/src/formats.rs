@@ -38,16 +38,16 @@ impl Format {
             &["slashingProtection"],
         ],
     );
-    /// What `phalanx deposit sign` writes.
+    /// The partial deposit signatures written by `phalanx deposit sign`.
     pub const PARTIAL_DEPOSITS: Format =
         Format::new("a `phalanx deposit sign` file", &[&["share_index", "deposits"]]);
-    /// What `phalanx fee-recipient sign` writes.
+    /// The partial signatures for a fee recipient change, written by `phalanx fee-recipient sign`.
     pub const PARTIAL_FEES: Format =
         Format::new("a `phalanx fee-recipient sign` file", &[&["share_index", "registrations"]]);
-    /// What `phalanx exit sign` writes.
+    /// A partial exit signature, written by `phalanx exit sign`.
     pub const PARTIAL_EXIT: Format =
         Format::new("a `phalanx exit sign` file", &[&["public_key", "share_index"]]);
-    /// A signed voluntary exit of the Beacon API.
+    /// A signed voluntary exit in the Beacon API's format.
     pub const COMPLETE_EXIT: Format =
         Format::new("a fully signed exit", &[&["validator_index"], &["\"message\"", "\"epoch\""]]);
     /// The transactions that `phalanx validators` prints, to be sent with a wallet.

@@ -1,4 +1,4 @@
-//! The network addresses that a node has learned from its connections. They let the node find a peer that has moved since the set-up.
+//! The network addresses that a node has learned from its connections. They let the node find a peer that has moved since setup.
 //!
 //! The addresses are only hints, because every connection authenticates the peer's key. So a damaged file is silently replaced, and backups
 //! omit the file.

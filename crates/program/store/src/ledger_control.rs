@@ -25,7 +25,7 @@ use crate::clock::EpochClock;
 use crate::ledger_setup::exists;
 use crate::{DataDirectory, Error};
 
-/// Controls the ledger of the old key shares.
+/// A client for reading and setting the expiry of the old key shares in a node's ledger, whether the node is running or stopped.
 #[derive(Clone, Debug)]
 pub struct LedgerControl {
     /// The node's directory, with the slashing ledger.
@@ -47,7 +47,7 @@ impl LedgerControl {
     ///
     /// # Errors
     /// - An earlier ceremony has already set the shares' expiry.
-    /// - No node answers. (With `is_node_stopped` and a `clock`, the ledger file is read instead.)
+    /// - No node responds. (With `is_node_stopped` and a `clock`, the ledger file is read instead.)
     pub async fn signed_up_to(&self) -> Result<Epoch, Error> {
         match self.execute(Command::SignedUpTo).await? {
             Reply::SignedUpTo(epoch) => Ok(epoch),
@@ -123,8 +123,8 @@ impl LedgerControl {
         reply.unwrap_or_else(|panic| Err(self.error(panic.to_string())))
     }
 
-    /// Executes the command directly on the ledger file. This is the fallback if no node answers on the control socket. A node that is
-    /// running but does not answer still holds the file lock. In that case the call fails.
+    /// Executes the command directly on the ledger file. This is the fallback if no node is listening on the control socket. The call fails
+    /// if a node is running anyway, because that node holds the file lock.
     fn execute_on_file(&self, command: Command) -> Result<Reply, Error> {
         let store = SqliteStore::open_unowned(self.data.ledger())?;
         if let Some(rejection) =

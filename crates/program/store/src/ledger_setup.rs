@@ -141,10 +141,10 @@ pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
     Owner { genesis_validators_root, lock_hash: lock.lock_hash, validators }
 }
 
-/// The result of an import.
+/// The result of importing a signing history into the ledger.
 #[derive(Debug)]
 pub struct ImportOutcome {
-    /// The ledger's report.
+    /// The ledger's report on the import.
     pub imported: Imported,
     /// The cluster's validators that are neither in the ledger nor in any history supplied so far.
     ///
@@ -341,13 +341,13 @@ pub fn open(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     with_ledger_path(path, Ledger::open(SqliteStore::open(path, owner)?))
 }
 
-/// The maximum size of a signing history's file, which is enough for ten million attestations.
+/// The maximum size of a signing history file, enough for ten million attestations.
 const MAX_HISTORY_BYTES: usize = 2 << 30;
 
-/// Reads an EIP-3076 file that Phalanx has written.
+/// Reads an EIP-3076 file that Phalanx wrote.
 ///
 /// # Errors
-/// The file cannot be read, or is no EIP-3076 file of version 5.
+/// The file cannot be read, or is not a version 5 EIP-3076 file.
 pub fn read_history(path: &Path) -> Result<Interchange, Error> {
     Interchange::parse(&history_bytes(path)?).map_err(|error| in_file(path, error))
 }
@@ -401,7 +401,7 @@ fn open_and_import_declared(
     Ok((ledger, all))
 }
 
-/// Creates an empty ledger that knows the owner's validators.
+/// Creates an empty ledger with the owner's validators registered.
 fn create(path: &Path, owner: &Owner) -> Result<Ledger<SqliteStore>, Error> {
     let mut ledger = with_ledger_path(path, Ledger::open(SqliteStore::create(path, owner)?))?;
     with_ledger_path(path, ledger.register(owner.validators.iter().copied()))?;
@@ -477,7 +477,7 @@ pub fn exists(path: &Path) -> Result<bool, Error> {
     }
 }
 
-/// Adds the ledger's path to an error of the slashing protection.
+/// Adds the ledger's path to a slashing protection error.
 fn with_ledger_path<T>(path: &Path, result: Result<T, slashing::Error>) -> Result<T, Error> {
     result.map_err(|error| rules_error(path, error))
 }

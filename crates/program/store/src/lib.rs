@@ -1,20 +1,20 @@
-//! The data directory of a node: every file in it, and how it is written safely.
+//! A node's data directory: every file in it, and how each is written safely.
 //!
-//! The *ledger* is the slashing protection database. The *brake* halts signing after a slashing. A *parcel* is an encrypted backup of a
-//! node's key shares. The node's peers store the parcel.
+//! The *ledger* is the slashing protection database. The *brake* halts signing after a slashing. A *share bundle* is an encrypted backup of
+//! a node's key shares, which the node's peers store.
 //!
 //! | subject | modules |
 //! |---|---|
 //! | which files there are, and where | [`names`], [`row`], [`DataDirectory`] |
 //! | recognising the files that users supply | [`formats`] |
-//! | writing completely or not at all | [`directory`] |
+//! | atomic writes | [`directory`] |
 //! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`] |
 //! | the slashing ledger | [`ledger_setup`], [`ledger_control`] |
-//! | what a node remembers for its next start | [`backups`], [`exits`], [`selections`], [`peer_watermarks`], [`fees`] |
+//! | state that persists across restarts | [`backups`], [`exits`], [`selections`], [`peer_watermarks`], [`fees`] |
 //! | the validator client's settings | [`proposer_config`] |
 //!
-//! **Never here:** a connection to a peer or a beacon node. The rules of what may be signed are in `slashing`. The ledger's tables and the
-//! format of keystores are in `custody`.
+//! **Never here:** a connection to a peer or a beacon node. The rules for what may be signed are in `slashing`. The ledger's tables and the
+//! keystore format are in `custody`.
 //!
 //! **Read next:** [`names`], then [`ledger_setup`].
 

@@ -1,4 +1,4 @@
-//! Lock rotation: where a node's next cluster lock waits after a ceremony, and how it replaces the present lock.
+//! Lock rotation: stages a node's next cluster lock after a ceremony, and later replaces the current lock with it.
 //!
 //! ```text
 //!   .phalanx.next/               exists from the start of the ceremony until the switch
@@ -7,8 +7,8 @@
 //!     node/                      the ceremony's result, written atomically: lock, keystores, signing history
 //!     exits/                     this node's pending exits, signed with the new shares
 //!     verified-lock              the next lock has passed all checks
-//!     recovered                  this directory comes from a backup or a parcel, so another machine may have used its shares
-//!     switching                  the switch has begun, and has to be finished before the node runs
+//!     recovered                  this directory comes from a backup or a share bundle, so another machine may have used its shares
+//!     switching                  the switch has started, and must finish before the node runs
 //! ```
 
 mod keystore_index;
@@ -43,7 +43,7 @@ pub const OUTPUT: &str = "node";
 const RECOVERED: &str = "recovered";
 const SWITCHING: &str = "switching";
 
-/// The files of a node that a change replaces.
+/// The paths of the node's files that a cluster change replaces.
 #[derive(Clone, Debug)]
 pub struct NodePaths {
     /// The node's directory, with the cluster lock and the slashing ledger.
@@ -52,7 +52,7 @@ pub struct NodePaths {
     pub keystores: PathBuf,
 }
 
-/// The next cluster lock, as a ceremony has produced it.
+/// The next cluster lock, as produced by a ceremony.
 #[derive(Clone, Debug)]
 pub struct NextLock {
     /// The lock, with the signatures of all its operators.
@@ -61,7 +61,7 @@ pub struct NextLock {
     pub last_epoch: Option<Epoch>,
 }
 
-/// Moves a node from its present cluster lock to the next lock. All progress is stored in one directory. The next lock waits there until
+/// Moves a node from its current cluster lock to the next one. All progress is stored in one directory, where the next lock is staged until
 /// the node restarts and switches to it.
 #[derive(Clone, Debug)]
 pub struct LockRotation {
@@ -169,7 +169,7 @@ impl LockRotation {
         ExitStore::partial(&DataDirectory::at(&self.directory))
     }
 
-    /// Returns the suggestion whose ceremony has begun.
+    /// Returns the ID of the suggestion whose ceremony has started, if any.
     pub fn suggestion(&self) -> Option<Id> {
         fs::read_to_string(self.directory.join(SUGGESTION)).ok()?.parse().ok().map(Id)
     }
@@ -195,8 +195,8 @@ impl LockRotation {
         replace_file(&self.directory.join(SUGGESTION), id.0.to_string().as_bytes(), 0o644)
     }
 
-    /// Marks the next lock as coming from a backup or a parcel. The node's previous machine may already have signed with the new shares. So
-    /// the first start with that lock takes the precautions of a restored node.
+    /// Marks the next lock as coming from a backup or a share bundle. The node's previous machine may already have signed with the new
+    /// shares, so the first start with that lock takes the same precautions as a restored node.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -204,11 +204,11 @@ impl LockRotation {
         replace_file(&self.directory.join(RECOVERED), &[], 0o644)
     }
 
-    /// Atomically stores `next` as the node's next lock, marked as recovered. Its key shares come from a *parcel*, an encrypted copy that a
-    /// peer has kept. `addresses` will replace the file [`names::PEER_ADDRESSES`] when the node switches to that lock.
+    /// Atomically stores `next` as the node's next lock, marked as recovered. Its key shares come from a share bundle, an encrypted copy
+    /// that a peer kept. `addresses` will replace the file [`names::PEER_ADDRESSES`] when the node switches to that lock.
     ///
     /// # Errors
-    /// A change is under way, or the files cannot be written.
+    /// A change is in progress, or the files cannot be written.
     pub fn recover(
         &self,
         present: &Lock,
@@ -231,7 +231,7 @@ impl LockRotation {
         sync_parent(&self.directory)
     }
 
-    /// Whether the next lock comes from a backup or a parcel (see [`LockRotation::mark_recovered`]).
+    /// Whether the next lock comes from a backup or a share bundle (see [`LockRotation::mark_recovered`]).
     pub(crate) fn is_recovered(&self) -> bool {
         self.directory.join(RECOVERED).exists()
     }
@@ -385,7 +385,7 @@ struct FirstEpochContent {
 }
 
 impl UnusedSharesMarker {
-    /// Returns a handle to the file that records the epoch in which new key shares begin. Nothing is read yet.
+    /// Returns a handle to the marker file in this data directory. Nothing is read yet.
     pub fn of(data: &DataDirectory) -> UnusedSharesMarker {
         UnusedSharesMarker(data.path(names::FIRST_EPOCH))
     }
@@ -416,12 +416,12 @@ impl UnusedSharesMarker {
     }
 }
 
-/// Returns the directory in which the former lock with this hash is archived.
+/// Returns the directory in which the previous lock with this hash is archived.
 pub fn archive_directory(data: &DataDirectory, lock_hash: Root) -> PathBuf {
     data.path(names::PREVIOUS_LOCKS).join(Id(lock_hash).to_string())
 }
 
-/// Copies a former lock into a new archive directory, and returns the directory's path.
+/// Copies a previous lock into a new archive directory, and returns the directory's path.
 fn archive(data: &DataDirectory, previous: &Lock) -> Result<PathBuf, Error> {
     let archive = archive_directory(data, previous.lock_hash);
     make_directory(&archive)?;

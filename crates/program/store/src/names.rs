@@ -6,14 +6,14 @@
 
 use crate::row::{Access::*, Backup::*, Place::*, Row, Shape::*, Switch::*, Writer::*};
 
-/// Declares each name, and its row of [`TABLE`].
+/// Declares a constant for each file name, and the file's row in [`TABLE`].
 macro_rules! table {
     ($($(#[$about:meta])* $visibility:vis $constant:ident = $name:literal:
         place: $place:expr, shape: $shape:expr, writer: $writer:expr, backup: $backup:ident $((since_format: $format:literal))?,
         switch: $switch:expr, access: $access:expr $(, damaged: $loss:literal)?;)*) => {
         $($(#[$about])* $visibility const $constant: &str = $name;)*
 
-        /// What a running node's directory holds.
+        /// All files and directories in a running node's data directory.
         pub const TABLE: &[Row] = &[$(Row {
             name: $name, place: $place, shape: $shape, writer: $writer, backup: $backup $(($format))?, switch: $switch, access: $access,
             loss: concat!($($loss)?),
@@ -61,7 +61,7 @@ table! {
     /// set its original path.
     pub NAMED_FILES = "named-files":
         place: Lock, shape: Directory, writer: SetUp, backup: Built(since_format: 1), switch: Stays, access: Closed;
-    /// The directory with the suggested changes of the cluster.
+    /// The directory with the suggested cluster changes.
     pub CHANGES = "changes":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Removed, access: Parts;
     /// The directory that holds the next cluster lock and its keystores until the node switches to that lock.
@@ -77,7 +77,7 @@ table! {
     /// The addresses that the node has learned from its connections.
     pub LEARNED_ADDRESSES = "learned-addresses.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The directory with the former cluster locks and their ledgers. It also keeps their keystores for a time.
+    /// The directory with the previous cluster locks and their ledgers. It also holds their keystores for a while.
     pub PREVIOUS_LOCKS = "former-locks":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Replaced, access: Parts;
     /// Proof that one of this node's cluster locks was replaced. The proof consists of reports signed by the operators.
@@ -92,10 +92,10 @@ table! {
     /// Marks that the node has verified its cluster lock.
     pub(crate) VERIFIED_LOCK = "verified-lock":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Brought, access: Write;
-    /// The encrypted decryption keys of keystores that each have a salt of their own. It is deleted when their key shares end.
+    /// An encrypted cache of the decryption keys for keystores that each have their own salt. It is deleted when their key shares expire.
     pub KEY_CACHE = "key-cache":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Replaced, access: Closed;
-    /// This file exists if the node has run confined. It says whether the last confined run was as root.
+    /// Marks that the node has run in the sandbox, and records whether the last such run was as root.
     pub RAN_CONFINED = "ran-confined":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Closed;
     /// Marks that the node has migrated from Charon. The ledger may still lack some messages that Charon signed.
@@ -121,14 +121,14 @@ table! {
     pub RECOVERY_KEYS = "recovery-keys.json":
         place: Ledger, shape: File, writer: Commands, backup: Built(since_format: 3), switch: Stays, access: Read,
         damaged: "earlier backups cannot be restored after the next cluster change";
-    /// Records when the present key shares took over. The file has the hash of these shares, and the last epoch of the previous shares.
+    /// Records when the current key shares took over. The file has the hash of these shares, and the last epoch of the previous shares.
     pub SHARES_BEGIN = "shares-begin":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 3), switch: Replaced, access: Read;
-    /// The directory with a restored node's recovery secret. The directory also holds the parcel and the lock from `restore --parcel`, if
-    /// any. The node deletes the directory once the node has caught up with the cluster's newest lock.
+    /// The directory with a restored node's recovery secret. It also holds the share bundle and the lock from `restore --parcel`, if any.
+    /// The node deletes the directory once it has caught up with the cluster's newest lock.
     pub RECOVERY = "recovery":
         place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 3), switch: Stays, access: Closed;
-    /// The directory with the parcels of this node and of its peers.
+    /// The directory with the share bundles (encrypted key share backups) of this node and its peers.
     pub SHARE_BUNDLES = "parcels":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The hash of the cluster lock in the latest backup.
@@ -148,7 +148,7 @@ table! {
     pub COMPLETE_EXITS = "complete-exits":
         place: Ledger, shape: Directory, writer: Node, backup: Copied(since_format: 2), switch: Stays, access: Write,
         damaged: "this node will not publish that exit";
-    /// The record of who has received signatures of exits.
+    /// The record of who has received exit signatures.
     pub EXIT_RECORD = "exit-record.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands cannot show who holds exit files";
@@ -159,7 +159,7 @@ table! {
     /// The directory with the partial selection proofs of the current and the next epochs.
     pub(crate) SELECTIONS = "selections":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Replaced, access: Write;
-    /// For each former fee recipient, the end of its grace period. Until then, the node still accepts blocks that pay that recipient.
+    /// The end of each previous fee recipient's grace period. Until then, the node still accepts blocks that pay that recipient.
     pub PREVIOUS_FEE_RECIPIENTS = "former-fee-recipients.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
         damaged: "the node may reject blocks shortly after a fee recipient change";
@@ -167,19 +167,19 @@ table! {
     pub BUILDERS = "builders.json":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "the node has no builder list until its peers send it";
-    /// Whether the cluster takes builders' blocks, as a node without a setting of its own has learned from its peers.
+    /// Whether the cluster uses blocks from builders. A node without its own setting learns this from its peers.
     pub LEARNED_BUILDER_API = "learned-builder-api.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The requests to builders that the cluster has signed for its coming proposals (Gloas).
+    /// The builder requests that the cluster has signed for its upcoming proposals (Gloas).
     pub BUILDER_REQUESTS = "builder-requests.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The proposer preferences that the cluster has published (Gloas).
     pub(crate) PROPOSER_PREFERENCES = "published-preferences.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// What the node has told its operator in alerts.
+    /// The alerts that the node has already sent to its operator.
     pub ALERTS = "alerts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The result of each party's latest attempt at each kind of work. No duty depends on it.
+    /// The result of each component's latest attempt at each kind of work. No duty depends on it.
     pub ATTEMPTS = "attempts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The slots whose failures the operator has dismissed.
@@ -195,7 +195,7 @@ table! {
 
 // Other files that the creation of a cluster writes.
 
-/// The definition of a cluster whose keys are yet to be made. Charon uses the same name.
+/// The definition of a cluster whose keys have not been generated yet. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
 /// The directory of the deposits that still have to be made. Once some deposits have been made, submitting the original files would repeat
@@ -204,11 +204,11 @@ pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
 
-/// The working directory of `phalanx up`, used until the keys are made.
+/// The working directory of `phalanx up`, used until the keys are generated.
 pub const SET_UP: &str = ".phalanx.setup";
 
-/// The saved state of the *first operator*, who starts a new cluster and invites the others. While they join, this file holds the
-/// invitations and the first operator's confirmations.
+/// The saved state of a new cluster's creator, who invites the other operators. While they join, this file holds the invitations and the
+/// creator's confirmations.
 pub const FIRST_OPERATOR: &str = "first.json";
 
 /// The state that an invited operator saves while joining a new cluster. The file holds what the operator has learned and confirmed about
@@ -228,7 +228,7 @@ pub const FINISHED_LOCK: &str = "finished-lock.json";
 /// The invitation for a joining operator, who fetches it from this node. The file is in the directory of suggestions.
 pub const INVITATION: &str = "invitation.json";
 
-/// The inputs of a key ceremony that is not over.
+/// The journal of an unfinished key ceremony, which holds the ceremony's inputs.
 pub const CEREMONY_JOURNAL: &str = "ceremony-journal.sqlite";
 
 /// The journal of an unfinished ceremony that changes a cluster. The journal holds the ceremony's inputs.
@@ -248,13 +248,13 @@ pub const PROPOSER_CONFIG: &str = "vc-config/proposer-config.json";
 /// The secret recovery key of the restored backup.
 pub const RECOVERY_SECRET: &str = "recovery/secret";
 
-/// The parcel that the operator has supplied with `restore --parcel`.
+/// The share bundle that the operator supplied with `restore --parcel`.
 pub const SUPPLIED_SHARE_BUNDLE: &str = "recovery/parcel.json";
 
-/// The cluster lock that belongs to the supplied parcel.
+/// The cluster lock that belongs to the share bundle supplied with `restore --parcel`.
 pub const BROUGHT_LOCK: &str = "recovery/cluster-lock.json";
 
-/// The last epoch in which former keystores could sign. The file lies beside these keystores.
+/// The last epoch in which a set of archived keystores could sign. The file is stored next to those keystores.
 pub const LAST_EPOCH: &str = "last-epoch";
 
 /// The temporary file for the peers' watermarks. It is written first, and then renamed into place.

@@ -7,7 +7,7 @@ use crate::lock_rotation::{LockRotation, UnusedSharesMarker};
 use crate::prohibitions::{is_set, left_lock};
 use crate::{DataDirectory, names};
 
-/// What every command shows once this node has left its cluster.
+/// Returns the error that every command shows once this node has left its cluster.
 pub fn has_left() -> Explanation {
     Explanation::new("you have left this cluster, so the node will no longer run")
         .help("Disable the node's service")

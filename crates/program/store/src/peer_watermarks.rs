@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 
 use crate::{DataDirectory, Error, names};
 
-/// The maximum size of the file of watermarks. An entry has about two hundred bytes.
+/// The maximum size of the watermark file. An entry takes about 200 bytes.
 const MAX_BYTES: u64 = 256 << 20;
 
 /// The file with the peers' watermarks for one cluster lock.
@@ -40,8 +40,8 @@ struct Content {
     /// releases.
     #[serde(default)]
     until_ns: i64,
-    /// The time at which each peer's current link to this node began. Since then, the peer's messages have arrived without a gap. Earlier
-    /// releases lack this field.
+    /// The time at which each peer's current link to this node was established. Since then, the peer's messages have arrived without a gap.
+    /// Absent in files from earlier releases.
     #[serde(default)]
     linked_since_ns: BTreeMap<u8, i64>,
 }
@@ -69,8 +69,8 @@ impl WatermarkFile {
         WatermarkFile { path: data.path(names::PEER_WATERMARKS), lock_hash }
     }
 
-    /// Renumbers the peers in the file of peer watermarks, because the next lock may list the operators in different positions. The
-    /// watermarks of operators that have left are dropped. Does nothing unless the file belongs to the former lock.
+    /// Renumbers the peers in the watermark file, because the next lock may list the operators in different positions. The watermarks of
+    /// operators that have left are dropped. Does nothing unless the file belongs to the previous lock.
     pub(crate) fn carry_over(data: &DataDirectory, previous: &cluster::Lock, next: &cluster::Lock) {
         let file = WatermarkFile::of(data, previous.lock_hash);
         let Ok(content) = file.read() else { return };
@@ -157,7 +157,7 @@ impl WatermarkFile {
     /// Starts a task that writes each new value of the channel to the file, until the channel closes. The watermarks of a large cluster
     /// take megabytes. To free that memory, the task moves each value out of the channel.
     ///
-    /// After each write, `report_failure` gets whether it has failed.
+    /// After each write, `report_failure` is called with `true` if the write failed, and `false` otherwise.
     pub fn store_latest(
         self,
         mut latest: watch::Receiver<Mutex<PeerMemory>>,

@@ -1,6 +1,6 @@
-//! Finds secrets that all users of the machine can read, as after a copy that has lost the files' modes.
+//! Finds world-readable secrets, which can result from a copy that did not preserve file modes.
 //!
-//! Access for the group counts as deliberate: Kubernetes grants it with `fsGroup`, and operators grant it to a validator client.
+//! Group access is treated as deliberate: Kubernetes grants it with `fsGroup`, and operators grant it to a validator client.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -17,14 +17,15 @@ const OTHERS_ENTER: u32 = 0o001;
 /// The files with a node's secrets.
 #[derive(Debug, Default)]
 pub struct SecretFiles {
-    /// The node's key, and the passphrase.
+    /// The node's private key file and the passphrase file, which are reported individually.
     single: Vec<PathBuf>,
-    /// A file for each key share. There may be thousands, so their directories are reported.
+    /// Each key share's password file, or its keystore if it has none. There may be thousands, so their directories are reported instead.
     shares: Vec<PathBuf>,
 }
 
 impl SecretFiles {
-    /// Without `keystores`, it looks in the default directory, whose key shares a validator client may use.
+    /// Collects the paths of the node's secret files. If `keystores` is `None`, searches the default keystore directory, because a
+    /// validator client may be using the key shares there.
     pub fn find(
         data: &DataDirectory,
         node_key: &Path,
@@ -46,7 +47,7 @@ impl SecretFiles {
         files
     }
 
-    /// The files and directories to close to other users. Empty if they can read no secret.
+    /// Returns the files and directories whose permissions need tightening. Empty if other users cannot read any secret.
     pub fn exposed(&self) -> Vec<String> {
         let files = self.single.iter().filter_map(|file| exposed(file));
         let directories = self.shares.iter().filter_map(|file| Some(exposed(file)?.parent()?.to_owned()));

@@ -1,4 +1,5 @@
-//! Files that can forbid something never fail open. If one is there and is not understood, nothing that it might forbid happens.
+//! Reads marker files that forbid an action, and fails closed. If such a file exists but cannot be parsed, everything that it might forbid
+//! is blocked.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -8,10 +9,11 @@ use eth::Root;
 
 use crate::{DataDirectory, Error, cluster_files, names};
 
-/// The size limit of the marker of a node that has left. It holds one hash.
+/// The maximum size of the `left-cluster` marker file, which holds one hash.
 const MAX_MARKER_BYTES: usize = 1 << 10;
 
-/// Whether a marker that forbids something counts. Only its certain absence lifts it, and a broken link or a failing disk does not.
+/// Whether a marker file that forbids an action is in effect. Returns false only if the file is definitely absent, not for a broken link or
+/// a disk error.
 pub(crate) fn is_set(marker: &Path) -> bool {
     match marker.symlink_metadata() {
         Ok(_) => true,
@@ -22,7 +24,7 @@ pub(crate) fn is_set(marker: &Path) -> bool {
 /// If this node has left a cluster, returns the hash of that cluster's lock.
 ///
 /// # Errors
-/// The marker is there, and is not understood.
+/// The marker file exists but cannot be read or parsed.
 pub fn left_lock(data: &DataDirectory) -> Result<Option<Root>, Error> {
     const WHAT: &str = "the marker file";
     const HELP: &str = "If you have left the cluster, disable the node's service. Otherwise delete the file";

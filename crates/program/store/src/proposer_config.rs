@@ -1,5 +1,5 @@
-//! `vc-config/proposer-config.json`, from which the start scripts of Obol's stack configure a validator client. The layout is that of
-//! Charon 2.0.
+//! Reads and writes `vc-config/proposer-config.json`, from which the start scripts of Obol's stack configure a validator client. The layout
+//! matches Charon 2.0.
 //!
 //! The first field of a file that Phalanx wrote is a checksum of the rest. A file without a matching checksum is *foreign*: Charon or the
 //! operator wrote or edited it. A foreign file is compared with the cluster's settings, and is never overwritten.
@@ -24,16 +24,16 @@ use crate::{Error, cluster_files, directory, fees};
 /// The maximum size of the file, which is enough for 100,000 validators with an entry each.
 const MAX_BYTES: usize = 32 << 20;
 
-/// The text before the checksum, and between the checksum and the bytes that it covers.
+/// The text that precedes the file's checksum. `AFTER_CHECKSUM` separates the checksum from the bytes that it covers.
 const BEFORE_CHECKSUM: &str = "{\n  \"phalanx_checksum\": \"";
 const AFTER_CHECKSUM: &str = "\",";
 
-/// What the file has to contain for one node's validator client.
+/// The settings that `proposer-config.json` must contain for one node's validator client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The cluster's validators, in the lock's order.
     pub validators: Vec<ValidatorSettings>,
-    /// The builders that the node asks for bids.
+    /// The builders from which the node requests bids.
     pub builders: Vec<Builder>,
     /// The node's minimum bid, in Gwei.
     pub min_bid: u64,
@@ -46,7 +46,7 @@ pub struct Settings {
 pub struct ValidatorSettings {
     /// The validator's public key.
     pub key: GroupKey,
-    /// The public key of this node's share, by which the client knows the validator.
+    /// The public key of this node's share, which the validator client uses to identify the validator.
     pub share: ShareKey,
     /// The current fee recipient.
     pub fee_recipient: Address,
@@ -56,20 +56,21 @@ pub struct ValidatorSettings {
     pub is_gas_limit_known: bool,
 }
 
-/// What is at the file's path.
+/// What currently exists at the path of `proposer-config.json`. This decides whether Phalanx may overwrite it.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Existing {
-    /// Nothing.
+    /// The file does not exist.
     Missing,
     /// A file that Phalanx wrote and nobody has edited since.
     Ours(Vec<u8>),
-    /// Any other file, or the target of a symbolic link.
+    /// A file that Charon or the operator wrote or edited, or the target of a symbolic link.
     Foreign(Vec<u8>),
     /// Something that cannot be read, with the reason.
     Unreadable(String),
 }
 
-/// A problem with the file, for the operator. Neither text quotes a URL from the file, which may contain a password.
+/// A problem with the proposer config file, to be shown to the operator. Neither field quotes a URL from the file, because it may contain a
+/// password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     /// What is wrong.
@@ -155,7 +156,8 @@ fn has_valid_checksum(file: &[u8]) -> bool {
 #[derive(Serialize)]
 struct Document {
     version: u32,
-    /// Only what differs from `default_config`. Start scripts iterate over this map, so it is written even if it is empty.
+    /// The per-validator settings that differ from `default_config`. Start scripts iterate over this map, so it is written even if it is
+    /// empty.
     proposer_config: BTreeMap<ShareKey, Entry>,
     default_config: Entry,
 }

@@ -35,7 +35,7 @@ fn key(validator: u8) -> GroupKey {
 fn partial_set(duty: Duty, peer: u8, signed: impl Fn(ValidatorIndex) -> Signed) -> PartialSet {
     let share = ShareIndex::new(peer + 1).expect("not zero");
     let partial = |validator: u8| {
-        // The bytes differ for each peer and validator, so that the tests notice a mix-up.
+        // The bytes differ for each peer and validator, so that the tests detect a mix-up.
         let signature = SignatureBytes([16 * peer + validator; 96]);
         (key(validator), Partial { share, signed: signed(ValidatorIndex(validator.into())), signature })
     };

@@ -1,5 +1,5 @@
-//! Two files make an old backup usable after the cluster has changed. One has the public recovery keys. The other has the epoch at which
-//! the present key shares began.
+//! Reads and writes the two files that make an old backup usable after the cluster has changed. One holds the public recovery keys, and the
+//! other the epoch at which the current key shares took over.
 
 use cluster::Lock;
 use eth::Epoch;
@@ -11,8 +11,8 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 /// The maximum size of the files that this module reads.
 const MAX_BYTES: usize = 64 << 10;
 
-/// Reads the public recovery keys of the node's backups. Returns no keys if the file is missing or damaged. The node then asks its operator
-/// to make a new backup.
+/// Reads the public recovery keys of the node's backups. Returns no keys if the file is missing or damaged. The node then reminds its
+/// operator to create a new backup.
 pub fn read_keys(data: &DataDirectory) -> RecoveryKeys {
     let json = cluster_files::read("note", &data.path(names::RECOVERY_KEYS), "", MAX_BYTES);
     json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()

@@ -16,11 +16,12 @@ const VOID: &str = "void";
 /// The maximum size of the file with the proofs that locks were replaced. Each change in a cluster of seven operators adds about 3 KiB.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Reads what the node knows about changes of its cluster: the proofs that locks were replaced, and the changes that were abandoned. `lock`
+/// Reads what the node knows about changes to its cluster: the proofs that locks were replaced, and the changes that were abandoned. `lock`
 /// is the node's current cluster lock. A missing file counts as empty.
 ///
 /// # Errors
-/// The file is there, and cannot be read or is not understood. It may have said that the key shares of `lock` have ended.
+/// The file exists but cannot be read or parsed. This is an error because the file may have recorded that the key shares of `lock` have
+/// expired.
 pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<ReplacementProofs, Error> {
     let json = checked_json(data)?;
     let mut proofs = ReplacementProofs::open(LockSummary::of(lock), key.clone(), &json);
@@ -33,7 +34,7 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Replacem
     Ok(proofs)
 }
 
-/// The content of the file. It is empty if there is none.
+/// Reads the replacement proofs file, checks that it is well formed, and returns its bytes. Returns no bytes if the file does not exist.
 pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
     let path = data.path(names::REPLACEMENT_PROOFS);
     if !ledger_setup::exists(&path)? {
@@ -54,13 +55,13 @@ pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
     Ok(json)
 }
 
-/// Returns the ceremonies that the node has given up, each with the directory that keeps its files.
+/// Returns the ceremonies that the node has abandoned, each with the directory that holds its files.
 pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     // A directory or an entry that cannot be read is skipped.
     let listing = fs::read_dir(data.path(names::PREVIOUS_LOCKS)).ok();
     let entries = listing.into_iter().flat_map(|entries| entries.filter_map(Result::ok));
-    // The archive has directories for former locks and for abandoned ceremonies. Only ceremonies have a file with a suggestion ID, so skip
-    // directories without that file.
+    // The archive has directories for previous locks and for abandoned ceremonies. Only ceremonies have a file with a suggestion ID, so
+    // skip directories without that file.
     let with_id = |directory: PathBuf| {
         let text = fs::read_to_string(directory.join(names::SUGGESTION)).ok()?;
         let id = Id(text.parse().ok()?);

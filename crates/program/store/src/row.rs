@@ -1,6 +1,6 @@
 //! The columns of [the table of a node's files](crate::names::TABLE).
 
-/// One file or directory of a node.
+/// Describes one file or directory in a node's data directory, and how backups, lock rotation and the sandbox treat it.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
     /// The name of the file or directory.
@@ -22,10 +22,10 @@ pub struct Row {
     pub loss: &'static str,
 }
 
-/// Where a file lies.
+/// Where one of a node's files is located.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A command-line flag sets the path. By default, the file lies beside the cluster lock.
+    /// A command-line flag sets the path. By default, the file is next to the cluster lock.
     Flag,
     /// Beside the cluster lock, whose directory may be read-only.
     Lock,
@@ -45,11 +45,11 @@ pub enum Shape {
 /// Who writes a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// Written by the set-up, a restore or the operator. The node needs write access only when it switches to a new cluster lock.
+    /// Written during setup, by a restore or by the operator. The node needs write access only when it switches to a new cluster lock.
     SetUp,
-    /// The node.
+    /// Only the node writes the file.
     Node,
-    /// The operator's commands.
+    /// Only the operator's commands write the file.
     Commands,
     /// Both the node and the operator's commands write the file.
     Both,

@@ -50,7 +50,7 @@ fn is_current(epoch: Epoch, now: Epoch) -> bool {
 struct Entry {
     file: String,
     bytes: Vec<u8>,
-    /// The epoch by the node's clock.
+    /// The current epoch according to the node's clock.
     now: Epoch,
     /// The bytes that this entry has reserved from the queue's memory limit. Dropping the entry releases them.
     reservation: OwnedSemaphorePermit,

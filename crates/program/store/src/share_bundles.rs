@@ -1,5 +1,5 @@
-//! Stores the parcels (encrypted share backups) of a node and its peers, one file for each operator and lock. The rules are in
-//! `reconfiguration::parcel`.
+//! Stores the share bundles (encrypted key share backups) of a node and its peers, one file for each operator and lock. The rules are in
+//! `reconfiguration::share_bundle`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,19 +14,19 @@ use reconfiguration::{Id, LockSummary};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The parcels in a node's directory.
+/// The share bundles in a node's data directory: encrypted backups of its own and its peers' key shares.
 #[derive(Debug)]
 pub struct ShareBundleStore {
     directory: PathBuf,
     labels: BTreeMap<PathBuf, Label>,
 }
 
-/// Reads a file that holds a *parcel*: an encrypted copy of a node's key shares.
+/// Reads a file that holds a share bundle, an encrypted copy of a node's key shares.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.
 pub fn read(path: &Path) -> Result<ShareBundle, Error> {
-    // The file may have been saved in a wider text encoding, so allow four times a parcel's maximum size.
+    // The file may have been saved in a wider text encoding, so allow four times a share bundle's maximum size.
     let json = cluster_files::read(
         "parcel",
         path,
@@ -39,7 +39,7 @@ pub fn read(path: &Path) -> Result<ShareBundle, Error> {
 }
 
 impl ShareBundleStore {
-    /// Reads the labels of the stored parcels. A damaged parcel counts as missing, so its owner sends it again.
+    /// Reads the labels of the stored share bundles. A damaged bundle counts as missing, so its owner sends it again.
     pub fn open(data: &DataDirectory) -> ShareBundleStore {
         let directory = data.path(names::SHARE_BUNDLES);
         let paths = fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -52,17 +52,18 @@ impl ShareBundleStore {
         ShareBundleStore { directory, labels }
     }
 
-    /// Returns the labels of all parcels.
+    /// Returns the labels of all stored share bundles.
     pub fn all(&self) -> Vec<Label> {
         self.labels.values().copied().collect()
     }
 
-    /// Returns the labels of the parcels that belong to `node`.
+    /// Returns the labels of the share bundles that belong to `node`.
     pub fn labels(&self, node: &NodePublicKey) -> Vec<Label> {
         self.labels.values().filter(|label| label.node == *node).copied().collect()
     }
 
-    /// Reads the parcel of `node` for this lock. If the file is unreadable, the store forgets the parcel, so that `node` sends a new copy.
+    /// Reads the share bundle of `node` for this lock. If the file is unreadable, the store forgets the bundle, so that `node` sends a new
+    /// copy.
     pub fn get(&mut self, node: &NodePublicKey, lock: Root) -> Option<ShareBundle> {
         let (path, _) =
             self.labels.iter().find(|(_, label)| label.node == *node && label.generation.lock == lock)?;
@@ -74,7 +75,7 @@ impl ShareBundleStore {
         Some(bundle)
     }
 
-    /// Stores an operator's parcel. Replaces that operator's earlier parcel for the same cluster lock.
+    /// Stores an operator's share bundle. Replaces that operator's earlier bundle for the same cluster lock.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -90,7 +91,7 @@ impl ShareBundleStore {
         Ok(())
     }
 
-    /// Deletes the parcels that this node no longer has to keep. `present` and `next` are the node's cluster locks.
+    /// Deletes the share bundles that this node no longer has to keep. `present` and `next` are the node's current and next cluster locks.
     pub fn sweep(&mut self, present: &LockSummary, next: Option<&LockSummary>) {
         let all = self.all();
         for (path, _) in self.labels.extract_if(.., |_, label| !label.is_kept(&all, present, next)) {

@@ -1,21 +1,21 @@
-//! What a process has used of the machine.
+//! Reads a process's CPU time and peak memory from `/proc`.
 
 use std::time::Duration;
 
-/// The unit of processor times in `/proc` on every architecture of Linux.
+/// The unit of CPU times in `/proc`, which is the same on every Linux architecture.
 const TICK: Duration = Duration::from_millis(10);
 
-/// What a process has used.
+/// A process's resource usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Processor time.
+    /// CPU time, in user and kernel mode.
     pub processor: Duration,
-    /// The most resident memory, bytes.
+    /// Peak resident memory, in bytes.
     pub memory: u64,
 }
 
 impl Usage {
-    /// The usage of a process and of the confined node that it has started, until now. Only Linux reports it.
+    /// Returns the combined usage so far of a process and its children, such as a keeper and its sandboxed node. Only available on Linux.
     pub fn of(process: u32) -> Option<Usage> {
         let add = |sum: Usage, one: Usage| Usage {
             processor: sum.processor + one.processor,
@@ -24,14 +24,14 @@ impl Usage {
         with_children(process).into_iter().filter_map(Usage::alone).reduce(add)
     }
 
-    /// The same for one process.
+    /// Returns the usage of a single process, excluding its children. Only available on Linux.
     pub fn alone(process: u32) -> Option<Usage> {
         let read = |name: &str| std::fs::read_to_string(format!("/proc/{process}/{name}")).ok();
         Some(Usage { processor: processor(&read("stat")?)?, memory: memory(&read("status")?)? })
     }
 }
 
-/// A process, and then those that its first thread has started. A keeper starts its node so.
+/// Returns `process`, followed by the IDs of the children that its main thread has spawned. A keeper spawns its node from that thread.
 pub fn with_children(process: u32) -> Vec<u32> {
     let children =
         std::fs::read_to_string(format!("/proc/{process}/task/{process}/children")).unwrap_or_default();
@@ -40,7 +40,8 @@ pub fn with_children(process: u32) -> Vec<u32> {
         .collect()
 }
 
-/// The time in user and kernel mode. The program's name before it may contain spaces and parentheses.
+/// Parses the total user and kernel CPU time from `/proc/PID/stat`. The program name that precedes these fields may contain spaces and
+/// parentheses.
 fn processor(stat: &str) -> Option<Duration> {
     let (_, after_name) = stat.rsplit_once(") ")?;
     let mut times = after_name.split(' ').skip(11).map(str::parse::<u32>);

@@ -1,11 +1,11 @@
-//! Tells the operator of trouble, through ntfy, Telegram, Discord, Slack or a webhook (docs/operate/alerts.md).
+//! Notifies the operator of problems through ntfy, Telegram, Discord, Slack or a webhook (docs/operate/alerts.md).
 //!
 //! ```text
 //!   facts  ──► verdict ──► situation ──► alert scheduler ──► an outbox for each receiver ──► its service
-//!               once a second              └──► alerts.json, once a message has arrived
+//!               once a second              └──► alerts.json, once a message is delivered
 //! ```
 //!
-//! The node only lends its status. Each receiver has a task of its own, so a slow one delays neither a duty nor another receiver.
+//! Alerting only reads the node's status. Each receiver has its own task, so a slow one delays neither a duty nor another receiver.
 
 mod delivery;
 mod dry_run;
@@ -41,39 +41,39 @@ use self::scheduler::{AlertScheduler, Memory};
 use self::situation::{Situation, Sources};
 use crate::monitor::Monitor;
 
-/// The most receivers, and the most addresses for heartbeats.
+/// The maximum number of alert receivers, and also of heartbeat URLs.
 pub const MOST_RECEIVERS: usize = 8;
 
 const BETWEEN_STEPS: Duration = Duration::from_secs(1);
 const BETWEEN_HEARTBEATS: Duration = Duration::from_secs(60);
 
-/// The longest answer to a heartbeat.
+/// The maximum size of the response to a heartbeat.
 const HEARTBEAT_RESPONSE_BYTES: usize = 64 << 10;
 
-/// Who is told. It has no `Debug`, because the addresses are secrets.
+/// Where alerts and heartbeats are sent. Does not implement `Debug`, because the URLs are secrets.
 #[derive(Clone, Default)]
 pub struct Config {
-    /// They get every message.
+    /// The alert receivers. Each one gets every message.
     pub receivers: Vec<Receiver>,
-    /// They are requested once a minute while the node can do its duties.
+    /// The heartbeat URLs. Each is requested once a minute while the node can perform its duties.
     pub heartbeats: Vec<Url>,
 }
 
-/// The alerts of a node. They begin before it has a beacon node.
+/// A handle to a node's alerting tasks. They start before the node has connected to a beacon node.
 #[derive(Clone, Default)]
 pub struct Alerts(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    /// The node, once it runs.
+    /// The running node's monitor. Unset until the node has finished starting.
     node: OnceLock<Monitor>,
     has_beacon_node: AtomicBool,
     is_working: AtomicBool,
 }
 
 impl Alerts {
-    /// Starts the tasks, which end at the shutdown. `sender` names this node and its cluster. What has been told is kept beside
-    /// the slashing ledger.
+    /// Starts the alerting tasks, which run until shutdown. `sender` identifies this node and its cluster. The record of sent alerts is
+    /// stored next to the slashing ledger.
     pub fn start(
         config: &Config,
         sender: &str,
@@ -85,7 +85,7 @@ impl Alerts {
             return alerts;
         }
         let file = data.path(store::names::ALERTS);
-        // Without the file, troubles that last are told once more.
+        // Without the file, ongoing problems are reported once more.
         let stored =
             std::fs::read(&file).ok().and_then(|bytes| serde_json::from_slice::<Memory>(&bytes).ok());
         let (memory, to_store) = watch::channel(stored);
@@ -114,12 +114,13 @@ impl Alerts {
         alerts
     }
 
-    /// Ends the alert about the wait for a beacon node. A new operator's node may wait for its first epoch after that.
+    /// Clears the alert that the node is waiting for a beacon node. A joining operator's node may still have to wait for its first epoch
+    /// after that.
     pub fn note_beacon_node_online(&self) {
         self.0.has_beacon_node.store(true, Ordering::Relaxed);
     }
 
-    /// Watches the running node from now on.
+    /// Starts deriving alerts from the running node's status.
     pub fn watch(&self, monitor: Monitor) {
         let _ = self.0.node.set(monitor);
     }
@@ -138,7 +139,7 @@ impl Alerts {
         loop {
             store::clock::next_tick(BETWEEN_STEPS).await;
             self.note_failed_receivers(&outboxes);
-            // A step of the wall clock must neither end a trouble nor hold a message back.
+            // A jump in the wall clock must neither resolve a problem nor delay a message.
             let now = began_s + began.elapsed().as_secs();
             let message = self.with_situation(blind_until, |situation| {
                 blind_until = situation.blind_until;
@@ -149,7 +150,7 @@ impl Alerts {
                 sent += 1;
                 outboxes.iter().for_each(|outbox| outbox.put(message.clone(), sent));
             }
-            // What no receiver has got is not stored, so it is told again after a restart.
+            // Alerts that no receiver has received are not stored, so they are sent again after a restart.
             if delivered.load(Ordering::Relaxed) == sent
                 && stored.borrow().as_ref() != Some(scheduler.memory())
             {
@@ -179,7 +180,7 @@ impl Alerts {
         }))
     }
 
-    /// A receiver that fails cannot tell the operator so, but the status can.
+    /// Records failing receivers in the node's status, because such a receiver cannot report its own failure to the operator.
     fn note_failed_receivers(&self, outboxes: &[Arc<Outbox>]) {
         let Some(monitor) = self.0.node.get() else { return };
         for (position, outbox) in outboxes.iter().enumerate() {
@@ -207,7 +208,7 @@ impl Alerts {
     }
 }
 
-/// Stores what has been told. A disk that hangs holds up only this task.
+/// Writes the record of sent alerts to `file` whenever it changes. A hung disk blocks only this task.
 async fn store_memory(
     file: PathBuf,
     mut memory: watch::Receiver<Option<Memory>>,
@@ -233,7 +234,8 @@ fn warn_unless_stored(written: Result<(), store::Error>) {
 async fn heartbeat(url: &Url) -> Result<(), String> {
     let response =
         web::get(url, HEARTBEAT_RESPONSE_BYTES).await.map_err(|why| receiver::without_subdomain(why, url))?;
-    // The hosted Healthchecks answers with status 200 also when it drops a heartbeat. The body is not shown: it could repeat the address.
+    // The hosted Healthchecks service returns status 200 even when it drops a heartbeat. The body is not shown, because it could echo the
+    // URL.
     let why = match response.trim_ascii() {
         b"OK (not found)" => "the service does not recognise this check; copy its URL again",
         b"OK (rate limited)" => {
@@ -247,8 +249,7 @@ async fn heartbeat(url: &Url) -> Result<(), String> {
     Err(why.to_owned())
 }
 
-/// Sends one message to each receiver and one heartbeat to each of those addresses. Returns each address without its secrets, and
-/// why it has failed, if it has.
+/// Sends a test message to each receiver and a heartbeat to each heartbeat URL. Returns each URL, with its secrets removed, and its result.
 pub async fn try_all(config: &Config, sender: &str) -> Vec<(String, Result<(), String>)> {
     let alert = Alert {
         key: "test".to_owned(),

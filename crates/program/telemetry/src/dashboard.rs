@@ -1,6 +1,6 @@
-//! The dashboard: one page that shows whether the validators are safe and earning, at the monitoring address.
+//! The dashboard: one page, served at the monitoring address, that shows whether the validators are safe and earning.
 //!
-//! It only reads. Whatever a peer, a beacon node or an operator named is set as text by the page, and the content security policy
+//! It is read-only. The page renders all strings from peers, beacon nodes and operators as plain text, and the content security policy
 //! allows no other script.
 
 mod chart;
@@ -26,10 +26,10 @@ use tokio::sync::Semaphore;
 
 use crate::monitor::Monitor;
 
-/// The shortest pause between two events of one page.
+/// The minimum interval between two update events sent to one open page.
 const BETWEEN_EVENTS: Duration = Duration::from_secs(3);
 
-/// Pages that may follow the node at once. Each keeps a connection busy, and scrapers need the others.
+/// Limits how many open pages may subscribe to updates at once. Each occupies a connection, and metrics scrapers need the rest.
 static FOLLOWERS: Semaphore = Semaphore::const_new(16);
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
@@ -37,7 +37,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 
 const SCRIPT: &str = "text/javascript";
 
-/// The path, the type and the text of each file of the page.
+/// The path, content type and content of each of the dashboard's static files.
 const FILES: [(&str, &str, &str); 10] = [
     ("/", "text/html; charset=utf-8", include_str!("dashboard/page/page.html")),
     ("/dashboard.css", "text/css", include_str!("dashboard/page/page.css")),
@@ -51,7 +51,7 @@ const FILES: [(&str, &str, &str); 10] = [
     ("/dashboard/icon.svg", "image/svg+xml", include_str!("dashboard/page/icon.svg")),
 ];
 
-/// The page, its data, and the events on which the page loads the data again.
+/// Returns the routes for the page, its data, and the event stream that makes the page reload that data.
 pub fn routes() -> Router<Monitor> {
     let with_file = |router: Router<Monitor>, (path, kind, text): (&str, &'static str, &'static str)| {
         router.route(path, get(move || async move { ([(header::CONTENT_TYPE, kind)], text) }))
@@ -74,21 +74,21 @@ fn json(value: &impl Serialize) -> Response {
 
 #[derive(Deserialize)]
 struct Extent {
-    /// Leaves out the list of validators, which is all that grows with them.
+    /// Omits the validator list, the only part of the response that grows with the number of validators.
     #[serde(default)]
     brief: bool,
 }
 
-/// The status, with the parts that only the page reads.
+/// The node's status, plus the data that only the dashboard uses.
 #[derive(Serialize)]
 struct PageData {
     #[serde(flatten)]
     status: NodeStatus,
     banner: Banner,
     stake: validators::Stake,
-    /// `None` until the node has read its history.
+    /// The validators' earnings, or `None` until the node has loaded their history.
     earnings: Option<earnings::Earnings>,
-    /// Of the charts' lines, in their order.
+    /// The RGB colours of the chart series, in series order.
     colours: &'static [(u8, u8, u8)],
 }
 
@@ -134,7 +134,7 @@ async fn chart(State(monitor): State<Monitor>, Query(wanted): Query<chart::Wante
     }
 }
 
-/// Sends an event when something has changed. The slot counts too, so a page that hears nothing knows that the node is gone.
+/// Streams an event whenever something changes. A new slot counts as a change, so a page that receives nothing knows that the node is gone.
 async fn events(State(monitor): State<Monitor>) -> Response {
     let Ok(follower) = FOLLOWERS.try_acquire() else {
         return (
@@ -162,7 +162,8 @@ async fn events(State(monitor): State<Monitor>) -> Response {
     Sse::new(events).keep_alive(KeepAlive::default()).into_response()
 }
 
-/// Refuses pages of other origins, and names that may have been pointed at this machine to read from it.
+/// Rejects cross-origin requests and unknown host names, which could be a DNS rebinding attack. Adds security headers to all other
+/// responses.
 async fn guard(request: Request, next: Next) -> Response {
     if let Err(why) = allow(request.headers()) {
         return (StatusCode::FORBIDDEN, why).into_response();
@@ -193,7 +194,7 @@ fn allow(headers: &HeaderMap) -> Result<(), &'static str> {
     }
 }
 
-/// Whether it is an IP address, localhost, or this machine's name, with or without a port.
+/// Whether `host` is an IP address, localhost, or this machine's name, with or without a port.
 fn is_known_host(host: &str) -> bool {
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),

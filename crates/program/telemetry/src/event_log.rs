@@ -1,4 +1,4 @@
-//! Logs what the engine noticed, and what peers report about themselves.
+//! Logs the engine's events, and what peers report about themselves.
 
 mod beacon_nodes;
 mod preferences;
@@ -20,17 +20,17 @@ pub use start::{at_switch, since_start};
 
 pub use self::beacon_nodes::{log_beacon_node, log_beacon_node_connected, log_lasting_problem};
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "telemetry::notices";
 
-/// In place of the advice for validator clients, if the node signs itself.
+/// The help text for a missing selection proof if the node uses its built-in validator client. It replaces the advice for external clients.
 const OWN_SELECTION_MISSING: &str = "This selection proof was not signed. The node may still have been decrypting its keystores, or a \
     remote signer did not respond: check the log. If you also use an external validator client, enable its distributed mode.";
 
-/// Rounds whose timeout or skipping is logged as information. Later ones are only logged for debugging.
+/// Timeouts and skips of consensus rounds up to this number are logged at INFO, and later ones at DEBUG.
 const INFO_ROUNDS: u64 = 4;
 
-/// Logs a notice. If the leader of a round is not connected, the timeout is expected and not logged as information.
+/// Logs an engine event. If a round's leader is not connected, its timeout is expected and is not logged at INFO.
 pub fn log(
     event: &EngineEvent,
     status: &Mutex<Observations>,
@@ -126,7 +126,7 @@ pub fn log(
             } else {
                 "a proposal in a leaderless consensus round"
             };
-            // Beacon nodes hear different votes, and the next leader's aggregate takes the place of this one.
+            // Beacon nodes receive different attestations, and the next leader's aggregate replaces this one.
             let is_routine = matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution)
                 && matches!(reason, Reason::ThinAggregate | Reason::OmitsValidators);
             let text = reason.text();
@@ -152,7 +152,7 @@ pub fn log(
             if peers.is_empty() {
                 tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, "Duty data is missing, and no peer that voted for it is available");
             } else {
-                // That blames nobody: after a start, this node may have asked too late. A duty that is lost has its own line.
+                // This is nobody's fault: after a start, this node may have sent its request too late. A missed duty gets its own line.
                 tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, ?peers, "Peer did not send the requested duty data");
             }
         }
@@ -243,12 +243,12 @@ pub fn log(
     }
 }
 
-/// The ledger's code and message, if it refused.
+/// Returns the code and message of the ledger's rejection, if there is one, for use as log fields.
 fn of_ledger(rejection: Option<&Rejection>) -> (Option<&'static str>, Option<String>) {
     (rejection.map(Rejection::code), rejection.map(Rejection::to_string))
 }
 
-/// `leader` is set if the duty was missed by the leader's fault.
+/// Logs the outcome of a finished duty. `leader` is set if the leader caused the duty to be missed.
 fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_itself: bool) {
     let DutyReport { duty, key, missed, rejection, participants, .. } = report;
     let operators: Vec<u8> = participants.iter().map(|share| share.number() - 1).collect();
@@ -306,7 +306,8 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
     }
 }
 
-/// Logs that the last connection to a peer has closed. `online` includes this node. A planned shutdown is no warning while enough nodes remain.
+/// Logs that the last connection to a peer has closed. `online` includes this node. A planned shutdown is not a warning as long as enough
+/// nodes remain.
 pub fn log_peer_offline(peer: &str, index: PeerIndex, is_planned: bool, online: usize, needed: usize) {
     if is_planned && online >= needed {
         tracing::info!(target: LOG_TARGET, topic = "p2p", peer, %index, online, needed, "Peer offline");
@@ -315,7 +316,7 @@ pub fn log_peer_offline(peer: &str, index: PeerIndex, is_planned: bool, online: 
     }
 }
 
-/// Logs what a peer reports about itself. A slow answer leaves the offset of its clock in doubt by `doubt_ns`.
+/// Logs what a peer reports about itself. `doubt_ns` is the uncertainty of its clock offset, which grows with the response time.
 pub fn log_peer_info(peer: &str, info: &wire::charon::PeerInfo, clock_offset_ns: i64, doubt_ns: i64) {
     let offset_ms = clock_offset_ns / 1_000_000;
     tracing::debug!(target: LOG_TARGET, topic = "peerinfo", peer, version = info.version, offset_ms, "Received peer info");
@@ -337,7 +338,7 @@ mod tests {
 
     use super::*;
 
-    /// The lines that the notices cause from the level of information on, in a cluster of that protocol whose nodes are all connected.
+    /// Returns the lines that these events log at INFO or above, in a fully connected cluster with this protocol.
     fn logged(protocol: &ClusterProtocol, events: &[EngineEvent]) -> Vec<String> {
         let (status, file) =
             (Mutex::new(Observations::new(0, Time(0))), tempfile::NamedTempFile::new().expect("a file"));

@@ -1,4 +1,4 @@
-//! Health checks: rules over readings of the node's state, for dashboards and alerts. Names and severities are Charon's.
+//! Health checks: rules over periodic readings of the node's state, for dashboards and alerts. Names and severities match Charon's.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use prometheus_client::registry::Registry;
 
 use crate::metrics::Readings;
 
-/// How often the checks are made.
+/// How often the health checks run.
 const PERIOD: Duration = Duration::from_secs(30);
-/// Readings over which rates and averages are formed: five minutes.
+/// The number of readings over which rates and averages are computed, which covers five minutes.
 const RECENT: usize = 10;
-/// Readings over which the heads are counted: an hour.
+/// The number of readings over which chain heads are counted, which covers one hour.
 const HOUR: usize = 120;
 
-/// The kinds of requests that may take longer.
+/// The block-related beacon node requests, which have a higher latency limit than the others.
 const BLOCK_REQUESTS: [&str; 3] = ["proposal", "submit_proposal", "submit_blinded_proposal"];
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -28,7 +28,7 @@ struct Labels {
     description: &'static str,
 }
 
-/// A rule: its labels, and whether it is broken.
+/// A health check: its severity, name and description, and a function that returns true if it fails.
 type Check = (&'static str, &'static str, &'static str, fn(&Window) -> bool);
 
 const CHECKS: [Check; 14] = [
@@ -130,20 +130,20 @@ struct Window<'a> {
 }
 
 impl Window<'_> {
-    /// `kept` holds at least one reading, the newest first.
+    /// Builds the window from the stored readings. `kept` must hold at least one, and be ordered newest first.
     fn of(kept: &VecDeque<Readings>) -> Window<'_> {
         let oldest_of = |count| &kept[kept.len().min(count) - 1];
         Window { now: oldest_of(1), minutes_ago: oldest_of(RECENT), hour_ago: oldest_of(HOUR) }
     }
 
-    /// The highest mean latency in the last minutes among these kinds of requests.
+    /// Returns the highest mean latency over the last five minutes among the request kinds that `is_meant` selects.
     fn slowest_request(&self, is_meant: impl Fn(&&'static str) -> bool) -> f64 {
         let before = |kind| self.minutes_ago.requests.get(kind).copied().unwrap_or_default();
         let meant = self.now.requests.iter().filter(|(kind, _)| is_meant(kind));
         meant.map(|(kind, now)| mean_between(before(kind), *now)).fold(0.0, f64::max)
     }
 
-    /// The highest mean round trip to a peer in the last minutes.
+    /// Returns the highest mean round-trip time to any peer over the last five minutes.
     fn slowest_ping(&self) -> f64 {
         let peers = self.minutes_ago.peers.iter().zip(&self.now.peers);
         peers.map(|(before, now)| mean_between(before.round_trips, now.round_trips)).fold(0.0, f64::max)
@@ -159,7 +159,7 @@ fn mean_between((sum_before, count_before): (f64, u64), (sum, count): (f64, u64)
     if count > count_before { (sum - sum_before) / (count - count_before) as f64 } else { 0.0 }
 }
 
-/// The outcomes of the checks.
+/// The metrics that hold the results of the health checks.
 #[derive(Clone, Default)]
 pub(crate) struct HealthChecks {
     failing: Family<Labels, Gauge>,
@@ -167,7 +167,7 @@ pub(crate) struct HealthChecks {
 }
 
 impl HealthChecks {
-    /// Adds the outcomes to the metrics.
+    /// Registers the health check metrics.
     pub(crate) fn register(registry: &mut Registry) -> HealthChecks {
         let checks = HealthChecks::default();
         registry.register("app_health_checks", "1 for each health check that fails", checks.failing.clone());
@@ -176,7 +176,7 @@ impl HealthChecks {
         checks
     }
 
-    /// Takes readings and makes the checks regularly.
+    /// Periodically takes readings and runs the health checks.
     pub(crate) async fn run(self, read: impl Fn() -> Readings) {
         let mut kept = VecDeque::new();
         loop {

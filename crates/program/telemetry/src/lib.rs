@@ -4,11 +4,11 @@
 //!   node ──► Metrics ──► health checks ──┐
 //!     ├────► diagnosis ──► dashboard ──► monitor: /metrics, /readyz, /status.json, /
 //!     │          └───────► alerts
-//!     └────► notices ──► logging
+//!     └────► events ──► logging
 //! ```
 //!
-//! **Never here:** a request to a beacon node or a peer, a judgement, or anything that a decision reads. The crate `diagnosis`
-//! judges, and this one shows its results.
+//! **Never here:** a request to a beacon node or a peer, a diagnosis, or anything that a decision depends on. The `diagnosis` crate
+//! assesses the node's state, and this crate shows the results.
 //!
 //! **Read next:** [`monitor`], then [`metrics`] and [`alerts`].
 

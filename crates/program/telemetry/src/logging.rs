@@ -1,4 +1,4 @@
-//! The log for people, as logfmt or as JSON; and counts of warnings and errors by topic.
+//! Sets up logging in console, logfmt or JSON format, and counts warnings and errors by topic.
 
 mod file;
 mod output;
@@ -32,7 +32,7 @@ use self::output::Output;
 use self::repeats::Repeats;
 use self::short_keys::ShortKeys;
 
-/// How long the end of the process waits for each destination of the log.
+/// How long an exiting process waits for each log destination to be flushed.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The destinations of the log once it has started: standard error, and perhaps a file.
@@ -48,22 +48,22 @@ pub enum Format {
     Console,
     /// `key=value` pairs.
     Logfmt,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
 /// When to colour the console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Color {
-    /// If it is a terminal.
+    /// Use colour if the output is a terminal.
     Auto,
-    /// Always.
+    /// Always use colour.
     Force,
-    /// Never.
+    /// Never use colour.
     Disable,
 }
 
-/// How to log.
+/// The logging configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The format of lines.
@@ -79,7 +79,7 @@ struct OfTopic {
     topic: String,
 }
 
-/// Warnings and errors by topic, and lost lines.
+/// Counts warnings and errors by topic, and dropped log lines.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
     warnings: Family<OfTopic, Counter>,
@@ -90,12 +90,12 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// The warnings and errors of each topic since the last call, for the metrics of another process.
+    /// Takes each topic's warning and error counts since the last call, so that another process can add them to its metrics.
     pub fn take_new_counts(&self) -> BTreeMap<String, [u64; 2]> {
         std::mem::take(&mut self.new_counts.lock())
     }
 
-    /// Adds the news of another process.
+    /// Adds the warning and error counts reported by another process.
     pub fn add(&self, new_counts: BTreeMap<String, [u64; 2]>) {
         for (topic, counts) in new_counts {
             for (family, count) in
@@ -106,7 +106,7 @@ impl Counters {
         }
     }
 
-    /// Adds the counts to the metrics.
+    /// Registers the counters as metrics.
     pub fn register(&self, registry: &mut Registry) {
         registry.register("app_log_warn", "Warnings logged", self.warnings.clone());
         registry.register("app_log_error", "Errors logged", self.errors.clone());
@@ -114,11 +114,11 @@ impl Counters {
     }
 }
 
-/// Starts the log on standard error and, if given, in a file. To be called once, and followed by [`flush`] or
-/// [`last_words`] before the process ends.
+/// Starts logging to standard error and, if given, to a file. Call this once, and call [`flush`] or [`last_words`] before the process
+/// exits.
 ///
 /// # Errors
-/// The level is invalid, the file cannot be written, or a log was started before.
+/// The level is invalid, the file cannot be written, or logging was already started.
 pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, Explanation> {
     if let Some(path) = file {
         name_file(path, options.format);
@@ -172,7 +172,7 @@ fn output(
         .map_err(|error| format!("failed to start the log writer thread: {error}").into())
 }
 
-/// Waits until the log's lines are written, unless their reader has stalled.
+/// Waits until all queued log lines are written, giving up if their reader has stalled.
 pub fn flush() {
     let Some(outputs) = OUTPUTS.get() else { return };
     for output in outputs {
@@ -180,13 +180,13 @@ pub fn flush() {
     }
 }
 
-/// Names the file that gets the [`last_words`], even if the process ends before its log starts. Later calls have no effect.
+/// Sets the file that receives the [`last_words`], even if the process exits before logging starts. Later calls have no effect.
 pub fn name_file(path: &Path, format: Format) {
     FILE.get_or_init(|| (path.to_owned(), format));
 }
 
-/// Writes why the process ends, after the log's lines and at any log level: `shown` to standard error, and `logged` to the log's file.
-/// Once the log has started, a reader that has stalled does not keep the process from ending.
+/// Writes why the process is exiting, after all queued lines and regardless of the log level: `shown` to standard error, and `logged` to
+/// the log file. Once logging has started, a stalled reader does not keep the process from exiting.
 pub fn last_words(shown: &str, logged: &str) {
     let line = format!("{shown}\n").into_bytes();
     let in_file = FILE.get().map(|(path, format)| (path, error_line(logged, *format).into_bytes()));
@@ -204,7 +204,7 @@ pub fn last_words(shown: &str, logged: &str) {
     flush();
 }
 
-/// An error as a line of the log, so that programs which parse the file can read it too.
+/// Formats an error as a log line, so that programs which parse the log file can read it too.
 fn error_line(text: &str, format: Format) -> String {
     let time = timestamp();
     match format {
@@ -223,17 +223,17 @@ fn timestamp() -> String {
     time
 }
 
-/// The crates and modules that an operator's filter means too when it names one of these crates.
+/// For each of these crates, the other crates and modules that a log filter naming it also applies to.
 const PARTS: [(&str, &[&str]); 3] = [
     ("node", &["store", "telemetry", "setup", "signer::signers", "net::peers", "custody::ledger_thread"]),
     ("store", &["custody::ledger_thread"]),
     ("signer", &["custody::keyring", "custody::keystore", "custody::ledger_file"]),
 ];
 
-/// Checks a level or a filter.
+/// Checks that a log level or filter is valid.
 ///
 /// # Errors
-/// That of [`start`] for it.
+/// The error that [`start`] would return for it.
 pub fn check_level(level: &str) -> Result<(), String> {
     filter(level).map(drop)
 }
@@ -241,8 +241,8 @@ pub fn check_level(level: &str) -> Result<(), String> {
 /// The suffix of a log level that adds a line for every missed duty, including those whose warning is suppressed as a repeat.
 const MISSED_DUTIES: &str = ",missed_duty=debug";
 
-/// Makes a filter from a level. Libraries log only errors, unless the operator names them; `yamux` logs an error
-/// whenever a peer disconnects.
+/// Builds a log filter from a level. Libraries log only errors, unless the operator names them. `yamux` is silenced, because it logs an
+/// error whenever a peer disconnects.
 fn filter(level: &str) -> Result<EnvFilter, String> {
     // This directive adds to any level. Other directives replace the defaults of a plain level.
     let (level, missed_duties) = match level.strip_suffix(MISSED_DUTIES) {
@@ -293,10 +293,10 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
     EnvFilter::try_new(directives + missed_duties).map_err(|error| format!("--log-level {level:?}: {error}"))
 }
 
-/// Checks that the log could be written to this file, without making it: a file of another user could lock the node out.
+/// Checks that the log could be written to this file. Does not create it, because a file owned by another user could lock the node out.
 ///
 /// # Errors
-/// That of [`start`] for the file.
+/// The error that [`start`] would return for the file.
 pub fn try_file(path: &Path) -> Result<(), Explanation> {
     let tried = if path.is_dir() {
         Err(rustix::io::Errno::ISDIR)
@@ -332,7 +332,7 @@ impl<S: Subscriber> Layer<S> for Counters {
     }
 }
 
-/// The topic of a line: its own field, or else the crate that logged it.
+/// The topic of a log line: its `topic` field, or else the crate that logged it.
 struct Topic(String);
 
 impl Topic {
@@ -353,7 +353,7 @@ impl Visit for Topic {
     fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
 }
 
-/// Lines of `key=value` pairs.
+/// Formats log lines as `key=value` pairs.
 struct Logfmt;
 
 impl<S, N> FormatEvent<S, N> for Logfmt

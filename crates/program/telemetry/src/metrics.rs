@@ -1,4 +1,4 @@
-//! The node's metrics, under the names that dashboards use.
+//! The node's Prometheus metrics, under the names that dashboards use.
 
 mod beacon_nodes;
 mod blocks;
@@ -77,7 +77,7 @@ struct OfLoss {
     what: &'static str,
 }
 
-/// The node's own metrics. The I/O crates register theirs.
+/// The node's own metrics. The I/O crates register theirs separately.
 #[derive(Clone)]
 pub struct Metrics {
     peers: Vec<String>,
@@ -107,13 +107,13 @@ pub struct Metrics {
     tracker: Tracker,
     rollback: RollbackMetrics,
     priorities: PriorityMetrics,
-    /// Of blocks that the beacon node hears of.
+    /// Metrics for the blocks that the beacon node receives.
     pub blocks: BlockMetrics,
-    /// Of the beacon node and the validators.
+    /// Metrics for the beacon node and the validators.
     pub upstream: UpstreamMetrics,
 }
 
-/// The time from which a duty's delay is counted, as in Charon's metrics: the due time if clients wait for it,
+/// Returns the time from which a duty's delay is measured. As in Charon's metrics, this is the due time if clients wait for it, and
 /// otherwise the start of the slot.
 fn counts_from(spec: &Spec, duty: Duty) -> Time {
     let due_ns = match duty.kind {
@@ -125,12 +125,12 @@ fn counts_from(spec: &Spec, duty: Duty) -> Time {
     Time(spec.slot_start_ns(duty.slot).saturating_add(due_ns))
 }
 
-/// Seconds since that time. 0 if a head event started the duty earlier.
+/// Returns a duty's delay in seconds, measured from `counts_from`. Returns 0 if a head event started the duty early.
 fn delay_s(spec: &Spec, duty: Duty, now: Time) -> f64 {
     now.0.saturating_sub(counts_from(spec, duty).0).max(0) as f64 / 1e9
 }
 
-/// The delay that the metrics observe, in whole milliseconds.
+/// Returns a duty's delay as the metrics measure it, in whole milliseconds.
 pub(crate) fn delay_ms(spec: &Spec, duty: Duty, now: Time) -> u64 {
     u64::try_from(now.0.saturating_sub(counts_from(spec, duty).0) / 1_000_000).unwrap_or(0)
 }
@@ -189,7 +189,7 @@ impl Metrics {
         metrics
     }
 
-    /// Prometheus sees no increase in a series that appears with its first event.
+    /// Initialises the counters to zero, because Prometheus sees no increase in a series that first appears with its first event.
     fn begin_at_zero(&self) {
         for kind in tracker::KINDS {
             let duty = kind.name();
@@ -209,7 +209,7 @@ impl Metrics {
         }
     }
 
-    /// Sets whether the loss with this name lasts.
+    /// Sets whether the kind of loss named `what` is currently occurring.
     pub(crate) fn losing(&self, what: &'static str, is_lost: bool) {
         self.losing.get_or_create(&OfLoss { what }).set(is_lost.into());
     }
@@ -286,27 +286,27 @@ impl Metrics {
         self.active.set(count as i64);
     }
 
-    /// Sets the code of the readiness.
+    /// Sets the node's readiness code.
     pub fn ready(&self, code: i64) {
         self.readyz.set(code);
     }
 
-    /// Counts a block by which its leader has clearly more blocks than turns.
+    /// Counts a block after which `leader` has led clearly more block proposals than it has had turns.
     pub fn skewed_share(&self, leader: qbft::PeerIndex) {
         self.consensus.count_skewed_share(leader);
     }
 
-    /// Whether slashable signatures are withheld.
+    /// Sets whether the node is withholding slashable signatures.
     pub fn withhold(&self, withholds: bool) {
         self.rollback.withhold(withholds);
     }
 
-    /// The epoch from which a starting node signs attestations; 0 when it does not wait.
+    /// Sets the epoch from which a starting node will sign attestations, or 0 if it is not waiting.
     pub fn votes_from(&self, epoch: u64) {
         self.rollback.votes_from(epoch);
     }
 
-    /// Beacon nodes that have not acknowledged the fee recipients.
+    /// Sets the number of beacon nodes that have not acknowledged the fee recipients.
     pub fn unacknowledged_fees(&self, endpoints: usize) {
         self.unacknowledged_fees.set(endpoints as i64);
     }
@@ -316,7 +316,7 @@ impl Metrics {
         self.slashed.set(validators as i64);
     }
 
-    /// Sets for how many validators nothing is signed, by what should sign.
+    /// Sets, for each signer, the number of validators for which it is signing nothing.
     pub(crate) fn unsigned(&self, unsigned: &BTreeMap<String, Vec<GroupKey>>) {
         self.unsigned.clear();
         for (signer, keys) in unsigned {
@@ -324,26 +324,26 @@ impl Metrics {
         }
     }
 
-    /// The builder registrations were sent, and a beacon node accepted them or none did.
+    /// Records that the builder registrations were sent, and whether any beacon node accepted them.
     pub fn registered(&self, is_accepted: bool) {
         self.registration_requests.inc();
         let outcome = if is_accepted { &self.registrations } else { &self.registration_errors };
         outcome.inc();
     }
 
-    /// How far wall time is ahead of the node's clock.
+    /// Sets how far the wall clock is ahead of the node's clock.
     pub fn clock_drift(&self, drift_ns: i64) {
         self.clock_drift.set(drift_ns as f64 / 1e9);
     }
 
-    /// A beacon node accepted a publication.
+    /// Records that a beacon node accepted a duty's publication.
     pub fn published(&self, duty: Duty, spec: &Spec, now: Time) {
         let label = of(duty);
         self.broadcasts.get_or_create(&label).inc();
         self.broadcast_delay.get_or_create(&label).observe(delay_s(spec, duty, now));
     }
 
-    /// Counts what the engine noticed.
+    /// Updates the metrics for an engine event.
     pub fn count(&self, event: &EngineEvent, now: Time, spec: &Spec) {
         match event {
             EngineEvent::RoundTimeout { .. }
@@ -353,7 +353,7 @@ impl Metrics {
             | EngineEvent::ValueRefused { .. }
             | EngineEvent::ValueMissing { .. }
             | EngineEvent::Protocol(_) => self.consensus.count(event, now, spec),
-            // Not a refusal: the beacon node may verify the block within the round.
+            // Not a rejection: the beacon node may verify the block within the round.
             EngineEvent::BlockOptimistic { .. }
             | EngineEvent::OwnValueOptimistic { .. }
             | EngineEvent::BlockChosen { .. }
@@ -452,7 +452,7 @@ struct OfPriority {
     preference: String,
 }
 
-/// The rank of each priority that enough nodes share.
+/// Gauges for the rank of each protocol preference that enough nodes share.
 #[derive(Clone, Default)]
 struct PriorityMetrics(Family<OfPriority, Gauge>);
 

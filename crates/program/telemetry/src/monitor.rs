@@ -30,10 +30,10 @@ use crate::health::HealthChecks;
 use crate::metrics::Metrics;
 use crate::starting;
 
-/// For so many epochs after its own, a single loss sets its gauge.
+/// How many epochs after it happened a one-off loss still sets its gauge.
 const LOSING_EPOCHS: u64 = 3;
 
-/// The server at the monitoring address. It starts before the node has a beacon node, and gets the node's pages later.
+/// The HTTP server at the monitoring address. It starts before the node has a beacon node, and the running node's pages are added later.
 pub struct Endpoint {
     pages: Arc<Mutex<Router>>,
     begin: starting::Begin,
@@ -42,8 +42,8 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Serves these metrics and this readiness until the shutdown. Connections are limited, since anybody who reaches the address
-    /// may connect.
+    /// Serves these metrics and this readiness until shutdown. The number of connections is limited, since anybody who can reach the
+    /// address may connect.
     pub fn start(
         listener: TcpListener,
         registry: Registry,
@@ -76,19 +76,19 @@ impl Endpoint {
         Endpoint { pages, begin, shutdown, task }
     }
 
-    /// Shows that the node only waits for its key shares, which begin at this Unix time.
+    /// Shows that the node is only waiting for its key shares to become active at this Unix time.
     pub fn show_begin(&self, time: u64) {
         *self.begin.lock() = Some(cluster::utc_time(time));
     }
 
-    /// Makes the health checks of the running node until the shutdown.
+    /// Runs the node's health checks periodically until shutdown.
     pub fn check_health(&self, monitor: Monitor, host: net::Host, client: Client, wants_builders: bool) {
         let health = monitor.health.clone();
         let read = move || monitor.metrics.read(monitor.readiness(), &host, &client, wants_builders);
         tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(health.run(read)));
     }
 
-    /// Serves the metrics and the readiness of the running node and these further pages from now on.
+    /// Switches to serving the running node's metrics and readiness, along with the additional `pages`.
     pub fn show(&self, monitor: Monitor, pages: Router<Monitor>) {
         *self.pages.lock() = Router::new()
             .route("/metrics", get(metrics))
@@ -98,22 +98,22 @@ impl Endpoint {
             .with_state(monitor);
     }
 
-    /// The server's task. It ends after the shutdown; open connections may delay that by a second.
+    /// Returns the server's task, which ends after shutdown. Open connections may delay that by a second.
     pub fn into_task(self) -> JoinHandle<()> {
         self.task
     }
 }
 
-/// What a running node lets monitoring read.
+/// The data that a running node shares with monitoring.
 #[derive(Clone, Default)]
 pub struct NodeData {
-    /// What it has observed.
+    /// The node's observations, from which its status is diagnosed.
     pub observations: Arc<Mutex<Observations>>,
-    /// What its validators have earned.
+    /// The latest earnings of the node's validators.
     pub earnings: Arc<earnings::Latest>,
 }
 
-/// What the endpoint reports of a running node.
+/// A handle to the running node's state, which the monitoring endpoint, the dashboard and the alerts report on.
 #[derive(Clone)]
 pub struct Monitor {
     registry: Arc<Registry>,
@@ -122,13 +122,14 @@ pub struct Monitor {
     pub(crate) spec: Arc<Spec>,
     metrics: Metrics,
     pub(crate) identity: Arc<Identity>,
-    /// This node among the operators.
+    /// This node's index among the operators.
     pub(crate) me: PeerIndex,
     health: HealthChecks,
 }
 
 impl Monitor {
-    /// Takes the registry when all parts of the node have registered their metrics, and adds those of the health checks.
+    /// Creates the monitor, and adds the health check metrics to the registry. Call this once all parts of the node have registered their
+    /// metrics.
     pub fn new(
         mut registry: Registry,
         metrics: Metrics,
@@ -151,17 +152,17 @@ impl Monitor {
         }
     }
 
-    /// The facts of this moment.
+    /// Returns a snapshot of the current facts for diagnosis.
     pub(crate) fn facts(&self) -> Facts {
         Facts::gather(&self.identity, self.me.0.into(), &self.observed(), self.clock.now(), &self.spec)
     }
 
-    /// Locks the observations. Duties wait meanwhile.
+    /// Locks the observations. Duties are blocked while the guard is held.
     pub(crate) fn observed(&self) -> MutexGuard<'_, Observations> {
         self.node.observations.lock()
     }
 
-    /// The readiness now. It also updates the gauges that depend on the time.
+    /// Returns the node's current readiness, and updates the time-dependent gauges.
     fn readiness(&self) -> Readiness {
         let now = self.clock.now();
         let readiness = self.observed().readiness(now, &self.spec);
@@ -180,7 +181,7 @@ async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
     page(&monitor.registry)
 }
 
-/// Sets the gauge of each loss. It is called before each scrape, so all of them exist from the first one on. A remembered failure from
+/// Sets the gauge for each kind of loss. Called before each scrape, so all gauges exist from the first one on. A remembered failure from
 /// before `recent` does not count, or Prometheus would repeat its alert for months.
 pub(crate) fn show_losses(verdict: &Verdict, recent: Slot, metrics: &Metrics) {
     let is_present = |finding: &&Finding| finding.failed_slot.is_none_or(|slot| slot >= recent);

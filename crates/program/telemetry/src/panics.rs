@@ -1,8 +1,8 @@
-//! Ends the process when any of its threads or tasks panics, so that the service manager restarts it.
+//! Exits the process when any of its threads or tasks panics, so that the service manager restarts it.
 //!
-//! Otherwise the process would live on without its ledger, its network or its signing, and seem healthy. No task has to be
-//! registered for this. The exception is work that serves one connection or message of somebody else: a panic there costs only
-//! that, or others could end the node at will.
+//! Otherwise the process would keep running without its ledger, networking or signing, and seem healthy. Tasks do not need to be registered
+//! for this. The exception is code that handles one remote connection or message: a panic there drops only that connection or message, or
+//! others could crash the node at will.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::PanicHookInfo;
@@ -11,9 +11,9 @@ use net::Vital;
 
 use crate::logging;
 
-/// Lets a panic end the process with code 1, for as long as a node, a ceremony or a relay runs in it.
+/// Makes any panic exit the process with code 1. Used while the process runs a node, a ceremony or a relay.
 ///
-/// It ends at once, as if it were killed. Nothing is lost by that: whatever was released has been synced before.
+/// The process exits immediately, as if it were killed. This loses nothing, because everything is synced to disk before it is released.
 pub fn end_the_process() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

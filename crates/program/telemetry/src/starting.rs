@@ -1,4 +1,4 @@
-//! What a node shows while it waits for its start, and has no dashboard yet.
+//! What a node shows while it is waiting to start and has no dashboard yet.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use diagnosis::explanation::in_general;
 use diagnosis::status::STARTING_PATH;
 use parking_lot::Mutex;
 
-/// What a node whose key shares have not begun needs of its operator.
+/// The advice for the operator of a node whose key shares are not active yet.
 pub const NOTHING_TO_DO: &str = "No action needed. Keep the node running: it will connect to its peers and start signing when its key shares become active.";
 
 const STYLE: &str = ":root{color-scheme:light dark}body{font:1rem/1.5 system-ui,sans-serif;max-width:44rem;margin:4rem auto;padding:0 1rem}";
 
-/// When the key shares begin, once a beacon node has told the chain's clock.
+/// The time at which the key shares become active, formatted for display. `None` until a beacon node has reported the chain's timing.
 pub(crate) type Begin = Arc<Mutex<Option<String>>>;
 
 pub(crate) fn routes(readiness: Readiness, begin: &Begin) -> Router {

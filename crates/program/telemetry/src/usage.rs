@@ -1,4 +1,4 @@
-//! What the node has used of the machine, as metrics under the names that Prometheus' clients use.
+//! The node's resource usage, as metrics under the standard names of the Prometheus client libraries.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -11,15 +11,15 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use store::usage::Usage;
 
-/// The processor time of this node's keeper in milliseconds, if the node is confined.
+/// The CPU time of this node's keeper in milliseconds. Only set if the node is sandboxed.
 static KEEPER: OnceLock<AtomicU64> = OnceLock::new();
 
-/// Notes that the node is confined, and adds its keeper's processor time to the metrics.
+/// Records that the node is sandboxed, and adds its keeper's CPU time to the metrics.
 pub fn note_keeper(processor: Duration) {
     KEEPER.get_or_init(AtomicU64::default).store(processor.as_millis() as u64, Ordering::Relaxed);
 }
 
-/// Reads the figures at each scrape. Only Linux reports them.
+/// Collects the process's resource usage at each scrape. Only available on Linux.
 #[derive(Debug)]
 pub(crate) struct ProcessMetrics;
 

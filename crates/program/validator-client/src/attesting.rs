@@ -1,4 +1,4 @@
-//! Attestations, and their aggregates.
+//! Signs and submits attestations and their aggregates.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,17 +16,17 @@ use tokio::time::timeout;
 use crate::signing::{Batches, submit_batches};
 use crate::{Client, Failure, Node};
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "validator::attesting";
 
-/// How long less urgent duties wait for the attestations. The signatures of a large sync committee would keep every processor busy.
+/// How long less urgent duties wait for the attestations. Signing for a large sync committee would otherwise keep every CPU busy.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// The node answers a request for attestation data in the attestation's slot and in the next one.
+/// The number of slots for which the node serves an attestation's data: its own slot and the next one.
 const SERVED_SLOTS: u64 = 2;
 
-/// Attests with every validator on duty in the slot, and aggregates with those that were selected. A duty that becomes known late is done
-/// as long as the node would answer for it.
+/// Attests with every validator that has a duty in the slot, and aggregates with those that were selected. A duty that becomes known late
+/// is still performed, as long as the node would serve its data.
 pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     // The node chooses what to vote for, and refuses a block that is not verified.
     client.until_head(slot, client.parts.spec.attestation_due_ns(slot)).await;
@@ -72,7 +72,8 @@ fn own_attesters<N: Node>(client: &Client<N>, slot: Slot) -> Vec<AttesterDuty> {
     client.duties.attesters_with(client.parts.spec.epoch_of(slot), is_own).duties
 }
 
-/// Begins to sign what the node has decided. Returns that, the attesters, and their signatures.
+/// Fetches the decided attestation data from the node, and starts signing it. Returns the data, the attesters, and a stream of their
+/// signatures.
 async fn sign_attestations<N: Node>(
     client: &Client<N>,
     slot: Slot,
@@ -131,7 +132,7 @@ impl<N> Client<N> {
         });
     }
 
-    /// Waits until the slot's attestations are done, if there are any, but not for long.
+    /// Waits briefly for the slot's attestations to finish, if there are any.
     pub(crate) async fn after_attestations(&self, slot: Slot) {
         let mut attested = self.attested.subscribe();
         let _ = timeout(HEAD_START, attested.wait_for(|last| *last >= slot)).await;
@@ -140,7 +141,7 @@ impl<N> Client<N> {
 
 type Aggregator = (AttesterDuty, SignatureBytes);
 
-/// Aggregates the vote for every committee in which a validator was selected, when aggregates are due.
+/// When aggregates are due, aggregates the attestations of every committee in which a validator was selected.
 async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: Vec<AttesterDuty>) {
     let spec = &client.parts.spec;
     let slot = data.slot;
@@ -166,7 +167,7 @@ async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: V
     .await;
 }
 
-/// The validators whose complete selection proofs select them.
+/// Returns the validators that are aggregators according to their combined selection proofs.
 fn selected_aggregators<N: Node>(
     client: &Client<N>,
     duties: Vec<AttesterDuty>,

@@ -1,16 +1,16 @@
-//! The time since genesis, as the client needs it.
+//! The validator client's clock, which measures time since genesis.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::future::BoxFuture;
 
-/// Tells the time since genesis.
+/// A source of the time since genesis.
 pub trait Clock: Send + Sync + fmt::Debug {
     /// Nanoseconds since genesis, negative before it.
     fn now_ns(&self) -> i64;
 
-    /// Waits for a time, in nanoseconds since genesis.
+    /// Waits until `time_ns`, in nanoseconds since genesis.
     fn until(&self, time_ns: i64) -> BoxFuture<'_, ()>;
 }
 

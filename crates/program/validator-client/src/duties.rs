@@ -1,4 +1,4 @@
-//! The duties that the client knows.
+//! The validator client's cache of upcoming duties and selection proofs.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use eth::{
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-/// Epochs, and sync committee periods, whose duties are kept.
+/// The number of epochs, and of sync committee periods, whose duties are kept.
 const KEPT: usize = 4;
 
-/// The duties known so far.
+/// The validator duties known so far. The client's owner sets them, and the client reads them each slot.
 #[derive(Debug, Default)]
 pub struct Duties {
     known: Mutex<Known>,
@@ -26,38 +26,38 @@ struct Known {
     attesters: BTreeMap<Epoch, Attesters>,
     selections: BTreeMap<Epoch, BTreeMap<(Slot, ValidatorIndex), SignatureBytes>>,
     payload_committees: BTreeMap<Epoch, Vec<PtcDuty>>,
-    /// By period.
+    /// The sync committee duties, by period.
     sync: BTreeMap<u64, Vec<SyncDuty>>,
 }
 
-/// The attesters of an epoch, valid as long as a block stays on the chain.
+/// An epoch's attester duties, which are valid as long as their dependent block stays on the chain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attesters {
-    /// That block.
+    /// The root of the block on which these duties depend.
     pub dependent_root: Root,
-    /// Their duties.
+    /// The attester duties for the epoch.
     pub duties: Vec<AttesterDuty>,
 }
 
 impl Duties {
-    /// Changes whenever duties of any kind are set. It stays open as long as `self` lives.
+    /// Returns a channel that is notified whenever duties of any kind are set. It stays open as long as `self` lives.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
     }
 
-    /// Drops the attesters and selection proofs of the epochs before this one. They are the only duties that every validator has.
+    /// Drops the attester duties and selection proofs from before `epoch`. They are the only duties that every validator has.
     pub(crate) fn forget_attesters_before(&self, epoch: Epoch) {
         let mut known = self.known();
         known.attesters = known.attesters.split_off(&epoch);
         known.selections = known.selections.split_off(&epoch);
     }
 
-    /// Sets the validators and the keys by which the node names them.
+    /// Sets the validators, with the public keys by which the node refers to them.
     pub fn set_validators(&self, validators: BTreeMap<ValidatorIndex, PublicKeyBytes>) {
         self.known().validators = validators;
     }
 
-    /// The validators, and the keys by which the node names them.
+    /// Returns the validators, with the public keys by which the node refers to them.
     pub fn validators(&self) -> BTreeMap<ValidatorIndex, PublicKeyBytes> {
         self.known().validators.clone()
     }
@@ -81,7 +81,7 @@ impl Duties {
         }
     }
 
-    /// Waits until another validator proposes in the slot than this one.
+    /// Waits until the slot's proposer duty differs from `known`.
     pub(crate) async fn proposer_changed(&self, epoch: Epoch, slot: Slot, known: Option<ProposerDuty>) {
         let mut changes = self.changes();
         while self.proposer(epoch, slot).await == known {
@@ -106,7 +106,7 @@ impl Duties {
         self.known().attesters.get(&epoch).cloned()
     }
 
-    /// The attesters of an epoch whose duties pass the test. There are none if the epoch is not known.
+    /// Returns the epoch's attester duties that match `is_meant`. The result is empty if the epoch's duties are unknown.
     pub(crate) fn attesters_with(&self, epoch: Epoch, is_meant: impl Fn(&AttesterDuty) -> bool) -> Attesters {
         let known = self.known();
         let some = |all: &Attesters| Attesters {
@@ -116,14 +116,14 @@ impl Duties {
         known.attesters.get(&epoch).map(some).unwrap_or_default()
     }
 
-    /// Whether the known attesters of the epoch depend on another block than this one.
+    /// Whether the epoch's attester duties are known, but depend on a block other than `dependent_root`.
     pub fn are_outdated(&self, epoch: Epoch, dependent_root: Root) -> bool {
         let known = self.known();
         known.attesters.contains_key(&epoch) && !known.depends_on(epoch, dependent_root)
     }
 
-    /// Adds complete selection proofs of an epoch, unless the duties depend on another block by now. Requests for more and for
-    /// fewer key shares may end in any order.
+    /// Adds combined selection proofs for an epoch, unless the duties now depend on another block. Earlier proofs are kept, because
+    /// requests for different sets of key shares may finish in any order.
     pub(crate) fn set_selections(
         &self,
         epoch: Epoch,
@@ -140,7 +140,7 @@ impl Duties {
         }
     }
 
-    /// Whether the node has returned selection proofs for the epoch, even if not all.
+    /// Whether the node has returned any selection proofs for the epoch, even if some are missing.
     pub fn has_selections(&self, epoch: Epoch) -> bool {
         self.known().selections.contains_key(&epoch)
     }

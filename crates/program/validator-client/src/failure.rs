@@ -1,4 +1,4 @@
-//! Why a duty failed.
+//! The reasons why the validator client can fail a duty.
 
 use beacon::server::ApiError;
 use custody::SignerError;
@@ -10,40 +10,40 @@ const STOPPING: &str = "stopping";
 /// Why the client's part of a duty failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Failure {
-    /// The node has nothing to sign, or refuses what was signed.
+    /// The node has nothing to sign, or rejected what was signed.
     #[error("the node rejected the request: {0}")]
     Node(ApiError),
-    /// The node finds that a signature is not by its key share.
+    /// The node found that a signature does not match its key share.
     #[error(
         "the signer returned a signature that does not match this node's key share: check its keystores and network setting"
     )]
     WrongSignature,
-    /// A message was not signed.
+    /// The signer failed to sign a message.
     #[error(transparent)]
     Signer(#[from] SignerError),
     /// The slashing ledger does not permit the signature.
     #[error("slashing protection blocked the signature: {0}")]
     Ledger(Rejection),
-    /// The head is not verified, so nothing of the sync committee is signed.
+    /// The head is optimistic, so no sync committee duty is signed.
     #[error("{}", Reason::HeadOptimistic.text())]
     HeadOptimistic,
-    /// No beacon node has told the head in time.
+    /// No beacon node reported the head in time.
     #[error("no beacon node reported the chain head in time: check that your beacon nodes are running")]
     NoHead,
-    /// The signer was asked when the time was over already.
+    /// The deadline had already passed when the request went to the signer.
     #[error("the slot ended before the signer could be asked to sign")]
     NoTimeLeft,
-    /// The node's answer does not belong to the duty.
+    /// The node's response is for a different duty.
     #[error("unexpected response from the node: {0}")]
     OtherDuty(String),
 }
 
-/// What a node answers in place of a head that is not verified.
+/// The error that a node returns instead of a head that is still optimistic.
 pub fn optimistic_head() -> ApiError {
     ApiError::new(503, Reason::HeadOptimistic.code(), Reason::HeadOptimistic.text())
 }
 
-/// What a node answers once it has begun to stop.
+/// The error that a node returns once it is shutting down.
 pub fn node_stopping() -> ApiError {
     ApiError::new(503, STOPPING, "the node is shutting down")
 }
@@ -59,7 +59,8 @@ impl From<ApiError> for Failure {
 }
 
 impl Failure {
-    /// The signer's error, unless it is only that the signer was asked too late.
+    /// Converts a signer's error into a failure. A timeout is not blamed on the signer if the deadline had already passed when it was
+    /// called.
     pub(crate) fn of_signer(error: SignerError, had_time: bool) -> Failure {
         match error {
             SignerError::TimedOut { .. } if !had_time => Failure::NoTimeLeft,
@@ -67,7 +68,7 @@ impl Failure {
         }
     }
 
-    /// Whether the failure is worth a warning. The node itself logs a slashing and its own stop, once for all duties.
+    /// Whether the failure deserves a warning. The node itself logs a slashing and its own shutdown, once for all duties.
     pub(crate) fn is_noteworthy(&self) -> bool {
         match self {
             Failure::Ledger(Rejection::ValidatorSlashed) => false,

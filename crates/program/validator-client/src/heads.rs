@@ -1,29 +1,29 @@
-//! The heads of the chain.
+//! Tracks the chain's head, and waits for it to arrive or to be verified.
 
 use eth::{Root, Slot};
 
 use crate::{Client, Failure, Node};
 
-/// How often in a slot the node is asked whether its head is verified. No event announces that.
+/// How many times per slot the node is polled for whether its head is verified. No event announces that.
 const QUERIES_A_SLOT: i64 = 24;
 
 /// A head of the chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Head {
-    /// Its slot.
+    /// The slot of the head block.
     pub slot: Slot,
-    /// The block.
+    /// The root of the head block.
     pub block: Root,
-    /// Fixes the duties of the head's epoch; zero where the node does not tell.
+    /// The root of the block that determines the duties of the head's epoch. Zero if the node does not report it.
     pub previous_dependent_root: Root,
-    /// Fixes the duties of the epoch after the head's; zero where the node does not tell.
+    /// The root of the block that determines the duties of the following epoch. Zero if the node does not report it.
     pub current_dependent_root: Root,
     /// Whether the execution client has not verified the block yet.
     pub is_optimistic: bool,
 }
 
 impl<N: Node> Client<N> {
-    /// Waits until the slot's block is the head, at most until `due_ns` after the slot's beginning.
+    /// Waits until the slot's block is the head, or until `due_ns` after the start of the slot.
     pub(crate) async fn until_head(&self, slot: Slot, due_ns: i64) {
         let mut heads = self.heads.subscribe();
         tokio::select! {
@@ -32,7 +32,7 @@ impl<N: Node> Client<N> {
         }
     }
 
-    /// The head as soon as it is known to be verified. Fails if that is not so by the end of the slot.
+    /// Returns the head as soon as it is known to be verified. Fails if that does not happen by the end of the slot.
     ///
     /// Light clients trust the sync committee without executing blocks, so its members sign nothing while their head is optimistic
     /// (`sync/optimistic.md` of the consensus specification).
@@ -59,7 +59,7 @@ impl<N: Node> Client<N> {
             let response = self.parts.node.head().await;
             let announced = *self.heads.borrow();
             let now_ns = clock.now_ns();
-            // Another beacon node may answer that has not got the slot's block yet. That block is worth waiting for.
+            // The response may come from another beacon node that does not have the slot's block yet. That block is worth waiting for.
             let awaits_other = |block| announced.slot == slot && announced.block != block && now_ns < due_ns;
             let why = match response {
                 Ok(block) if awaits_other(block) => Failure::HeadOptimistic,

@@ -1,4 +1,4 @@
-//! The client side of duties: asks a node what to sign, has it signed, and hands it in.
+//! The built-in validator client: requests from a node what to sign, has it signed, and submits the signatures.
 //!
 //! ```text
 //!   duties, heads ──► Client ──► Node: attestation data, block, payload, aggregate, contribution, complete selection proofs
@@ -9,8 +9,8 @@
 //!                       └──► Node: the partial signatures
 //! ```
 //!
-//! The node may be in this process or behind HTTP. Whoever starts the client tells it the duties ([`Duties`]) and the
-//! chain's heads ([`Client::saw`]).
+//! The node may be in this process or behind HTTP. The code that starts the client supplies the duties ([`Duties`]) and the chain's heads
+//! ([`Client::saw`]).
 //!
 //! Never here: consensus, a decision on what may be signed, keys, a request to a beacon node.
 //!
@@ -45,26 +45,27 @@ pub use failure::{Failure, node_stopping, optimistic_head};
 pub use heads::Head;
 pub use signing::Permits;
 
-/// The part of a slot, in percent, after which the next slot's RANDAO reveal and selection proofs are signed: the block and the
-/// attestations are done, and aggregates are not due. There may be hundreds of proofs.
+/// The point in a slot, in percent, at which the next slot's RANDAO reveal and selection proofs are signed. There may be hundreds of
+/// proofs, and by then the block and the attestations are done while aggregates are not yet due.
 const QUIET_PART: i64 = 40;
 
-/// The node that a client signs for. It names validators by the keys that the [`Signer`] knows.
+/// The node that a client signs for. It identifies validators by the same public keys as the [`Signer`].
 pub trait Node: Backend {
     /// The head of the chain, if it is verified. Otherwise the error is [`optimistic_head`].
     fn head(&self) -> impl Future<Output = Result<Root, ApiError>> + Send;
 
-    /// The head that sync committee members sign in the slot. It is `local`, the verified head, unless the cluster needs another.
+    /// Returns the head that sync committee members sign in the slot. This is `local`, the verified head, unless the cluster needs a
+    /// different one.
     fn sync_head(&self, _slot: Slot, local: Root) -> impl Future<Output = Root> + Send {
         async move { local }
     }
 
-    /// Ends when the node has published attestations of the slot; at once if it cannot tell.
+    /// Resolves when the node has published attestations for the slot, or immediately if the node has no way to know.
     fn attestations_published(&self, _slot: Slot) -> impl Future<Output = ()> + Send {
         async {}
     }
 
-    /// Submits what these proposers show to builders, signed with this node's shares. Returns one result per item, in the same
+    /// Submits these proposers' builder request authorizations, signed with this node's shares. Returns one result per item, in the same
     /// order.
     fn submit_to_builders(
         &self,
@@ -74,23 +75,23 @@ pub trait Node: Backend {
     }
 }
 
-/// What a client consists of.
+/// The dependencies and settings from which a validator client is built.
 pub struct Parts<N> {
-    /// The node.
+    /// The node that supplies the messages to sign, and receives the signatures.
     pub node: N,
-    /// Whatever has the key shares.
+    /// The signer that holds the key shares.
     pub signer: Arc<dyn Signer>,
     /// The slashing ledger.
     pub permits: Arc<dyn Permits>,
-    /// The chain.
+    /// The chain's specification.
     pub spec: Arc<Spec>,
-    /// The time since genesis.
+    /// The clock, which measures time since genesis.
     pub clock: Arc<dyn Clock>,
-    /// Whether the node takes RANDAO reveals and selection proofs a slot ahead. Nobody waits for them then.
+    /// Whether RANDAO reveals and selection proofs are submitted to the node a slot early, so that no duty has to wait for them.
     pub signs_ahead: bool,
 }
 
-/// Does the duties of the validators whose key shares its signer has.
+/// A validator client, which performs the duties of the validators whose key shares its signer holds.
 pub struct Client<N> {
     parts: Parts<N>,
     duties: Duties,
@@ -101,7 +102,7 @@ pub struct Client<N> {
 }
 
 impl<N: Node> Client<N> {
-    /// Creates a client. It does nothing until it is told duties and [runs](Client::run).
+    /// Creates a client. It does nothing until it is given duties and [runs](Client::run).
     pub fn new(parts: Parts<N>) -> Arc<Client<N>> {
         let duties = Duties::default();
         let heads = watch::Sender::new(Head::default());
@@ -109,30 +110,31 @@ impl<N: Node> Client<N> {
         Arc::new(Client { parts, duties, heads, attested, contributors: selecting::Contributors::default() })
     }
 
-    /// The duties that it knows.
+    /// Returns the client's duty cache, which the caller keeps up to date.
     pub fn duties(&self) -> &Duties {
         &self.duties
     }
 
-    /// Tells it the chain's new head.
+    /// Notifies the client of a new chain head.
     pub fn saw(&self, head: Head) {
         // The head may also go back to another branch.
         self.heads.send_if_modified(|known| std::mem::replace(known, head) != head);
     }
 
-    /// The heads that it was told.
+    /// Subscribes to the chain heads that are reported to the client.
     pub fn heads(&self) -> watch::Receiver<Head> {
         self.heads.subscribe()
     }
 
-    /// Does all duties from the next slot on, counted from this call. The future never ends; its work ends when it is dropped.
+    /// Performs all duties, starting with the first slot after this call. The future never completes, and dropping it stops the work.
     pub fn run(self: Arc<Self>) -> impl Future<Output = ()> + Send {
         let first = self.next_slot();
         self.run_from(first)
     }
 
-    /// Like [`Client::run`], from a slot that may have begun, for shares that no process has used. A slot's work is chosen at its
-    /// beginning, so this one's waits for the duties and for the shares of so many validators, a quarter of the slot at most.
+    /// Like [`Client::run`], but for key shares that no process has used, so the slot `first` may already have started. A slot's work is
+    /// chosen at its start, so this waits for the duties and for the signer to have `validators` shares, until at most a quarter into that
+    /// slot.
     pub async fn run_with_new_shares(self: Arc<Self>, first: Slot, validators: usize) {
         let Parts { spec, clock, signer, .. } = &self.parts;
         let last_moment = spec.slot_start_ns(first) + spec.slot_duration_ns() / 4;
@@ -172,7 +174,7 @@ impl<N: Node> Client<N> {
         self.parts.clock.now_ns()
     }
 
-    /// Waits for a time, in nanoseconds since genesis.
+    /// Waits until `time_ns`, in nanoseconds since genesis.
     pub async fn until(&self, time_ns: i64) {
         self.parts.clock.until(time_ns).await;
     }
@@ -182,7 +184,7 @@ impl<N: Node> Client<N> {
         self.parts.clock.until(self.parts.spec.slot_start_ns(slot)).await;
     }
 
-    /// Looks for duties now and whenever the duties change, until it finds some or the slot `end` begins.
+    /// Calls `find` now and whenever the duties change, until it returns a value or the slot `end` starts.
     async fn find_duties<T>(&self, end: Slot, find: impl Fn() -> Option<T>) -> Option<T> {
         let mut changes = self.duties.changes();
         loop {
@@ -196,7 +198,7 @@ impl<N: Node> Client<N> {
         }
     }
 
-    /// Waits until so many percent of the current slot are over.
+    /// Waits until `percent` percent of the current slot has elapsed.
     pub async fn until_part(&self, percent: i64) {
         let spec = &self.parts.spec;
         let slot = self.slot_now();

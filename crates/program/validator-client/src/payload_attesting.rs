@@ -1,4 +1,4 @@
-//! Attestations of the payload committee: whether a block's payload came in time (Gloas).
+//! Payload committee attestations, which state whether a block's payload arrived in time (Gloas).
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use eth::{Fork, PayloadAttestationMessage, PtcDuty, SignatureBytes, Slot};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node};
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "validator::payload_attesting";
 
-/// Votes with every member whose share the signer has, as soon as the payload is due.
+/// Signs a payload attestation for every committee member whose share the signer has, as soon as the payload is due.
 pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let spec = &client.parts.spec;
     let epoch = spec.epoch_of(slot);

@@ -1,5 +1,4 @@
-//! Blocks. Since Gloas also the payloads that their proposers built, proposer preferences, and the authorization of requests to
-//! builders.
+//! Signs block proposals. From Gloas on, also signs self-built payloads, proposer preferences, and authorizations for builder requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,11 +15,11 @@ use slashing::{DutyId, Kind};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node, QUIET_PART};
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "validator::proposing";
 
-/// Proposes if the slot's proposer is a validator whose share the signer has. Reveals are signed ahead, so a reorganisation may
-/// name another proposer meanwhile: then that one proposes.
+/// Proposes a block if the signer has the share of the slot's proposer. RANDAO reveals are signed early, so a reorg may change the proposer
+/// in the meantime. The proposal then restarts for the new one.
 pub(crate) async fn propose<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     if slot == Slot(0) {
         return;
@@ -55,8 +54,7 @@ async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>)
     }
 }
 
-/// Signs the RANDAO reveal. A signer that fails ahead of the slot, or does not have the key share yet, is asked again when the
-/// slot begins.
+/// Signs the RANDAO reveal. If the signer fails before the slot, or does not have the key share yet, it is retried when the slot starts.
 async fn sign_randao_reveal<N: Node>(client: &Client<N>, duty: ProposerDuty) -> Option<SignatureBytes> {
     let ProposerDuty { pubkey, slot, .. } = duty;
     let sign = || async move {

@@ -1,5 +1,5 @@
-//! Selection proofs. A share's proof selects nobody: the node combines them, and the complete proof tells whether the validator
-//! aggregates.
+//! Selection proofs, which determine the aggregators. A partial proof selects nobody: the node combines the partials, and the combined
+//! proof determines whether the validator aggregates.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,10 +16,10 @@ use parking_lot::Mutex;
 use crate::signing::for_each_batch;
 use crate::{Attesters, Client, Failure, Node};
 
-/// Slots whose contributors are kept.
+/// The number of slots for which the selected sync committee contributors are kept.
 const KEPT: usize = 4;
 
-/// The most selection proofs of attesters in one request. The node needs some 2 kB for each while it takes them in.
+/// The maximum number of attester selection proofs per request. The node needs about 2 kB for each while it processes them.
 const PROOFS_AT_ONCE: usize = 1_024;
 
 /// A sync committee member that contributes for a subcommittee.
@@ -27,13 +27,13 @@ const PROOFS_AT_ONCE: usize = 1_024;
 pub(crate) struct Contributor {
     pub(crate) pubkey: PublicKeyBytes,
     pub(crate) validator: ValidatorIndex,
-    /// Its complete selection proof.
+    /// The member's combined selection proof.
     pub(crate) proof: SignatureBytes,
 }
 
 pub(crate) type BySubcommittee = BTreeMap<SubcommitteeIndex, Vec<Contributor>>;
 
-/// The contributors that were selected ahead, by slot, with the members that they were selected from.
+/// The sync committee contributors that were selected in advance, by slot, with the members that they were selected from.
 #[derive(Debug, Default)]
 pub(crate) struct Contributors(Mutex<BTreeMap<Slot, (Vec<SyncDuty>, BySubcommittee)>>);
 
@@ -46,7 +46,8 @@ impl Contributors {
         }
     }
 
-    /// None if the signer has the key shares of other members by now.
+    /// Takes the contributors that were selected in advance for the slot. Returns `None` if there is no such selection, or if the signer's
+    /// set of `members` has changed since.
     pub(crate) fn take(&self, slot: Slot, members: &[SyncDuty]) -> Option<BySubcommittee> {
         let (requested, selected) = self.0.lock().remove(&slot)?;
         if requested == members { Some(selected) } else { None }
@@ -54,19 +55,19 @@ impl Contributors {
 }
 
 impl<N: Node> Client<N> {
-    /// Finds out which of an epoch's attesters aggregate. To be called when they became known or changed. Returns whether the
+    /// Determines which of an epoch's attesters aggregate. Call this when the attester duties become known or change. Returns whether the
     /// node had all selection proofs.
     ///
     /// # Errors
-    /// The node has no complete selection proofs.
+    /// The node returned no combined selection proofs.
     pub async fn select_attesters(&self, epoch: Epoch) -> Result<bool, Failure> {
         self.select_among(epoch, self.duties.attesters_with(epoch, |_| true)).await
     }
 
-    /// Like [`Client::select_attesters`], for the attesters of these slots whose proofs are still missing.
+    /// Like [`Client::select_attesters`], but only for the attesters in these slots whose proofs are still missing.
     ///
     /// # Errors
-    /// The node has no complete selection proofs.
+    /// The node returned no combined selection proofs.
     pub async fn select_missing(&self, slots: &Range<Slot>) -> Result<bool, Failure> {
         let epoch = self.parts.spec.epoch_of(slots.start);
         let mut attesters = self.duties.attesters_with(epoch, |duty| slots.contains(&duty.slot));
@@ -92,8 +93,8 @@ impl<N: Node> Client<N> {
         Ok(proofs == duties.len())
     }
 
-    /// Keeps the complete proofs of some attesters as they come, and returns their number for each batch. A part begins to sign when
-    /// the one before it has its first signatures. The parts wait for the peers side by side.
+    /// Signs the selection proofs for one chunk of attesters, and stores the combined proofs as they arrive. Returns their number for each
+    /// batch. A chunk starts signing once the previous one has its first signatures, and all chunks wait for the peers concurrently.
     async fn select_part(
         &self,
         epoch: Epoch,
@@ -125,16 +126,16 @@ impl<N: Node> Client<N> {
         for_each_batch(signed, complete).await
     }
 
-    /// Finds out which sync committee members contribute in a later slot, if the node can complete all their proofs so early:
-    /// peers that do not sign ahead have to sign first.
+    /// Determines in advance which sync committee members contribute in a later slot. The result is kept only if the node can already
+    /// combine all their proofs, which requires the peers to have signed too.
     pub(crate) async fn select_members_ahead(&self, slot: Slot, duties: &[SyncDuty]) {
         if let Ok((selected, true)) = self.select_members(slot, duties).await {
             self.contributors.keep(slot, duties, selected);
         }
     }
 
-    /// Finds out which sync committee members contribute in a slot, and whether the node had all selection proofs. Fails when
-    /// it does not answer by the slot's end.
+    /// Determines which sync committee members contribute in a slot, and whether the node had all selection proofs. Fails if the node does
+    /// not respond by the end of the slot.
     pub(crate) async fn select_members(
         &self,
         slot: Slot,
@@ -188,7 +189,8 @@ impl<N: Node> Client<N> {
         Ok((selected, are_all))
     }
 
-    /// The contributors wait for all proofs, so a signer has only until contributions are due, or a moment if they are due already.
+    /// Returns the signer's deadline for sync committee selection proofs: when contributions are due, but at least a sixth of a slot from
+    /// now. It is short because the contributors wait for all proofs.
     fn sync_selection_deadline(&self, slot: Slot) -> std::time::Instant {
         let spec = &self.parts.spec;
         let due_ns = spec.slot_start_ns(slot) + spec.contribution_due_ns(slot);

@@ -1,4 +1,4 @@
-//! Has messages signed.
+//! Sends messages to the signer, with a permit from the ledger if they are slashable, and submits the signatures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,20 +16,21 @@ use slashing::{DutyId, Kind, Rejection, Request};
 
 use crate::{Client, Failure, Node};
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "validator::signing";
 
-/// Signatures as the signers finish them, each with what names its message. No batch is empty.
+/// A stream of signatures, batched as the signers finish them. Each is paired with a `Name` that identifies its message. No batch is empty.
 pub(crate) type Batches<'a, Name> = BoxStream<'a, Vec<(Name, SignatureBytes)>>;
 
-/// The slashing ledger as the client sees it.
+/// The validator client's interface to the slashing ledger.
 pub trait Permits: Send + Sync + fmt::Debug {
-    /// Permits what is on record, or can be recorded. It may leave out items without a refusal.
+    /// Returns a permit for the items that the ledger has recorded, or can record. The permit may omit items without giving a rejection for
+    /// them.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>>;
 
-    /// Signs the messages that are on record, if the ledger's owner holds the key shares for all of them. That owner checks its ledger
-    /// before it signs, so a request for a permit would only add a round trip. Returns the signatures by validator, and leaves out all
-    /// others.
+    /// Signs the messages that the ledger has already recorded, if the ledger's owner holds the key shares for all of them. That owner
+    /// checks its ledger before it signs, so requesting a permit would only add a round trip. Returns the signatures by validator, omitting
+    /// messages that were not signed.
     fn sign_recorded<'a>(
         &'a self,
         _messages: &'a [(GroupKey, Message)],
@@ -44,7 +45,7 @@ impl<N: Node> Client<N> {
         own.contains(&GroupKey(*pubkey))
     }
 
-    /// Has one message signed that cannot be slashed. A failure is logged.
+    /// Signs one non-slashable message, and logs any failure.
     pub(crate) async fn sign_one(
         &self,
         slot: Slot,
@@ -55,8 +56,8 @@ impl<N: Node> Client<N> {
         Some(signature)
     }
 
-    /// Has messages signed that cannot be slashed, until the slot ends. One that is not signed is logged. The others come with their
-    /// position in `messages`.
+    /// Signs non-slashable messages, with the end of the slot as the deadline. Failures are logged, and each signature comes with its
+    /// message's position in `messages`.
     pub(crate) fn sign(
         &self,
         slot: Slot,
@@ -65,7 +66,7 @@ impl<N: Node> Client<N> {
         self.sign_until(slot, self.end_of(slot), messages)
     }
 
-    /// Like [`Client::sign`], with another deadline.
+    /// Like [`Client::sign`], but with an explicit deadline.
     pub(crate) fn sign_until(
         &self,
         slot: Slot,
@@ -93,7 +94,7 @@ impl<N: Node> Client<N> {
         batches.filter(|batch| ready(!batch.is_empty())).boxed()
     }
 
-    /// Has the blocks or attestations signed that the ledger permits, one for each validator. Refusals and failures are logged.
+    /// Signs the blocks or attestations that the ledger permits, one for each validator. Rejections and failures are logged.
     pub(crate) async fn sign_permitted(
         &self,
         duty: DutyId,
@@ -120,7 +121,7 @@ impl<N: Node> Client<N> {
         Ok(batches)
     }
 
-    /// Asks the ledger for a permit, and gives the permitted messages to the signer.
+    /// Requests a permit from the ledger, and passes the permitted messages to the signer.
     async fn sign_with_permit(
         &self,
         duty: DutyId,
@@ -140,7 +141,8 @@ impl<N: Node> Client<N> {
         Ok(self.sign_order(duty.slot, order).map(by_key).boxed())
     }
 
-    /// An attestation still earns after its slot, so its signer always gets half a slot.
+    /// Returns the signer's deadline for a duty, normally the end of its slot. An attestation still earns rewards after its slot, so its
+    /// signer always gets at least half a slot.
     fn deadline_of(&self, duty: DutyId) -> Instant {
         let half_slot = Duration::from_millis(self.parts.spec.slot_duration_ms / 2);
         match duty.kind {
@@ -154,15 +156,15 @@ impl<N: Node> Client<N> {
         self.instant_of(self.parts.spec.slot_start_ns(Slot(slot.0.saturating_add(1))))
     }
 
-    /// The moment so long after genesis, or now if that has passed.
+    /// Converts a time since genesis to an `Instant`. Returns the current instant if that time has passed.
     pub(crate) fn instant_of(&self, since_genesis_ns: i64) -> Instant {
         let left_ns = since_genesis_ns.saturating_sub(self.parts.clock.now_ns());
         Instant::now() + Duration::from_nanos(left_ns.max(0).unsigned_abs())
     }
 }
 
-/// Submits each batch when it comes, whatever the signers and the earlier submissions do. `complete` makes a signed message of a signature.
-/// Logs what the node refuses, and returns how many messages it has taken.
+/// Submits each batch as soon as it is signed, without waiting for other signers or earlier submissions. `complete` turns a signature into
+/// a signed message. Logs what the node rejects, and returns how many messages it accepted.
 pub(crate) async fn submit_batches<Name, Item, Submission>(
     slot: Slot,
     batches: Batches<'_, Name>,
@@ -183,7 +185,7 @@ where
     taken
 }
 
-/// Begins the work on each batch when the batch comes, and returns all results.
+/// Starts the work for each batch as soon as the batch arrives, and returns all results.
 pub(crate) async fn for_each_batch<Name, Work: Future>(
     batches: Batches<'_, Name>,
     mut work_on: impl FnMut(Vec<(Name, SignatureBytes)>) -> Work,
@@ -200,7 +202,7 @@ pub(crate) async fn for_each_batch<Name, Work: Future>(
     }
 }
 
-/// Logs a failure that concerns a part of a slot's validators.
+/// Logs a failure that affects only some of a slot's validators.
 pub(crate) fn report(slot: Slot, why: &Failure) {
     if !why.is_noteworthy() {
         return;

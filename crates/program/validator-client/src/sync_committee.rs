@@ -13,12 +13,12 @@ use crate::selecting::{BySubcommittee, Contributor};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node, QUIET_PART};
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "validator::sync_committee";
 
 impl<N: Node> Client<N> {
-    /// Does the sync committee's duties of one slot, as [`Client::run`] does in each: signs the head with every member, and
-    /// contributes with those that were selected. Each signature waits for a verified head, at most until the slot ends.
+    /// Performs one slot's sync committee duties, as [`Client::run`] does in every slot: signs the head with every member, and contributes
+    /// with those that were selected. Each signature waits for a verified head, at most until the slot ends.
     pub async fn serve_sync_committee(self: Arc<Self>, slot: Slot) {
         join(serve_now(&self, slot), select_ahead(&self, slot)).await;
     }
@@ -79,8 +79,9 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     }
 }
 
-/// Teku's client sends its selection proofs only when contributions are due, but the node gives up on them a little before that. So this
-/// asks once more. It does not after a partial answer, because proofs that never come would hold back the complete ones.
+/// Selects the slot's contributors, and retries once when contributions are due if the proofs were missing. Teku's client sends its proofs
+/// only then, but the node gives up slightly earlier. A partial response is not retried, because proofs that never arrive would delay the
+/// complete ones.
 async fn select_until_due<N: Node>(
     client: &Client<N>,
     slot: Slot,
@@ -97,20 +98,21 @@ async fn select_until_due<N: Node>(
     outcome.map(|(selected, _)| selected)
 }
 
-/// The messages of a slot go into the next slot's block, so that slot's committee signs them.
+/// Returns the sync committee period that signs in `slot`. A slot's messages go into the next slot's block, so this is the next slot's
+/// period.
 fn period_of<N: Node>(client: &Client<N>, slot: Slot) -> u64 {
     let spec = &client.parts.spec;
     spec.epoch_of(Slot(slot.0 + 1)).0 / spec.epochs_per_sync_committee_period
 }
 
-/// The members whose shares the signer has.
+/// Returns the sync committee members whose key shares the signer has.
 fn members<N: Node>(client: &Client<N>, slot: Slot) -> Vec<SyncDuty> {
     let own = client.parts.signer.validators();
     let duties = client.duties.sync(period_of(client, slot)).unwrap_or_default().into_iter();
     duties.filter(|duty| client.has_share(&own, &duty.pubkey)).collect()
 }
 
-/// The head that the node names for the cluster.
+/// Returns the head for the sync committee members to sign, which the node chooses for the cluster.
 async fn choose_head<N: Node>(client: &Client<N>, slot: Slot) -> Result<Root, Failure> {
     client.until_head(slot, client.parts.spec.sync_message_due_ns(slot)).await;
     let local = client.verified_head(slot).await?;
@@ -123,7 +125,7 @@ async fn sign_head<N: Node>(client: &Client<N>, slot: Slot, head: Root, duties: 
     let message = |duty: &SyncDuty| {
         (duty.pubkey, Signed::SyncMessage { slot, block: head, validator: duty.validator_index })
     };
-    // One message for each validator, even if it has several seats.
+    // One message for each validator, even if it has several committee positions.
     let signed = client.sign(slot, duties.iter().map(message));
     let message = |(position, signature): (usize, SignatureBytes)| {
         let validator_index = duties[position].validator_index;

@@ -103,7 +103,8 @@ impl Walker<'_> {
         }
     }
 
-    /// Another honest node and the liar ask to skip. The wish binds that node to nothing, so the path is still open to it.
+    /// Delivers SKIP messages to `node` from another honest node and the liar. A SKIP does not bind its honest sender, which can therefore
+    /// still follow the path.
     fn skip(&mut self, node: usize, number: u64) {
         let other = (node + 1) % 3;
         for from in [self.cluster.pair(other).peer, self.cluster.liar] {

@@ -8,7 +8,7 @@ use crate::liar::{Dice, lie, stripped};
 use crate::pair::{hash, round};
 use crate::replay::Cluster;
 
-/// Walks of a test run; `MODEL_WALKS` asks for more.
+/// The number of random walks per test run. Set `MODEL_WALKS` for more.
 const WALKS: usize = 12_000;
 const STEPS: usize = 150;
 
@@ -97,7 +97,8 @@ fn prepare(cluster: &mut Cluster, node: usize, dice: &mut Dice) {
     }
 }
 
-/// A node's view changes, it asks to skip, or a SKIP arrives: any of the liar, or the last one of an honest peer.
+/// Takes a random fast protocol step: a node's view changes, it requests a skip, or a SKIP arrives. That SKIP is any from the liar, or an
+/// honest peer's latest.
 fn fast_step(cluster: &mut Cluster, faults: &Faults, dice: &mut Dice) {
     let node = dice.below(HONEST);
     let later = cluster.pair(node).round() + 1 + dice.below(2) as u64;

@@ -1,4 +1,4 @@
-//! Tells each peer something else of itself: that it is ready or not, that it is next door or far away, and that it has another head.
+//! A Byzantine node that reports a different status to each peer: ready or not, nearby or far away, and with a different head.
 
 use duty::beacon_nodes::{BeaconReport, ClientCode, Clients};
 use duty::{Duty, DutyKind, PeerMessage, PeerStatus, SyncHead, Time};

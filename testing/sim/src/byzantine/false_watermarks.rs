@@ -1,4 +1,5 @@
-//! Lies in the rollback check: it reports no signatures, signatures that do not exist, or a duplicate of the node that asks.
+//! A Byzantine node that lies in the rollback check. It reports no signatures, signatures that do not exist, or a duplicate of the
+//! requesting node.
 
 use duty::{InstanceId, WatermarkReply};
 use eth::{Epoch, Slot};

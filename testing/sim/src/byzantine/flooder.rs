@@ -31,7 +31,7 @@ impl Program for Flooder {
                     let round = message.message.round.number().saturating_add(far);
                     message.message.round = Round::new(round).unwrap_or(Round::FIRST);
                 }
-                // Each query is answered once.
+                // Each query gets only one response.
                 Packet::WatermarkQuery { .. } | Packet::WatermarkReply(_) => continue,
                 Packet::Message(PeerMessage::Skip { duty, .. } | PeerMessage::ValueRequest { duty, .. }) => {
                     duty.slot = Slot(duty.slot.0.wrapping_add(far));

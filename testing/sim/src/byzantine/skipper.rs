@@ -1,5 +1,5 @@
-//! Asks half of the peers to leave every round in which it votes, for the next round and for distant ones, and keeps its true wishes from
-//! the other half.
+//! A Byzantine node that sends half of its peers skip requests for every round in which it votes, both to the next round and to distant
+//! ones. It withholds its real skip requests from the other half.
 
 use duty::PeerMessage;
 use qbft::Round;

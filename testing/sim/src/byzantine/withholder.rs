@@ -1,4 +1,5 @@
-//! Sends its votes without their values, answers no request and keeps its payloads. In every third slot it names values that do not exist.
+//! A Byzantine node that sends its votes without their values, ignores all requests and withholds its payloads. In every third slot it
+//! refers to values that do not exist.
 
 use duty::PeerMessage;
 use qbft::Hash;
@@ -21,7 +22,7 @@ impl Program for Withholder {
                 match vote.duty.slot.0 % 3 {
                     // A ROUND_CHANGE does not use the field, and a leader would pass it on with its justification.
                     0 => vote.message.value = invented,
-                    // Enough peers may get the value to decide it, and the others have to ask them.
+                    // Enough peers may get the value to decide it, and the others have to request it from them.
                     1 if to != context.peers[0] => {}
                     _ => vote.values.clear(),
                 }

@@ -24,7 +24,7 @@ pub(super) struct Cluster {
     pub(super) absent: Vec<Signer>,
     /// How many old shares make a signature.
     pub(super) threshold: usize,
-    /// Whether the ledgers promise a handover. With Charon nodes, the operators have to pause instead.
+    /// Whether the ledgers promise a handover epoch. With Charon nodes, the operators have to pause signing instead.
     pub(super) has_handover: bool,
     epoch: Epoch,
     /// An epoch begins at one in so many events; never, if this is zero.

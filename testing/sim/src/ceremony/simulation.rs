@@ -25,7 +25,7 @@ pub struct Simulation {
     pub nodes: Vec<Node>,
     /// The inputs on their way, in the order in which they were sent.
     pub in_flight: VecDeque<Delivery>,
-    /// The asking operator and the topic of each request for an endorsement.
+    /// The requesting operator and the topic of each endorsement request.
     requests: BTreeMap<RequestId, (PeerIndex, dkg::Topic)>,
 }
 
@@ -41,7 +41,7 @@ pub struct Node {
     pub journal: Vec<Input>,
     /// The peers it has connected to since it started.
     met: BTreeSet<PeerIndex>,
-    /// The step that it tells its peers.
+    /// The ceremony step that the node reports to its peers.
     pub step: u64,
     /// Its old shares with their ledger.
     pub old: Signer,
@@ -280,7 +280,7 @@ impl Simulation {
         self.in_flight.extend(others.map(|peer| (peer, Input::Left(victim))));
     }
 
-    /// A node is killed and restarts from its journal. Messages to it are lost, and so is the step that it has told.
+    /// Kills a node, and restarts it from its journal. Messages to it are lost, and so is the step that it has reported.
     pub fn restart(&mut self, victim: PeerIndex) {
         let is_word = |input: &Input| matches!(input, Input::Reached { peer, .. } if *peer == victim);
         self.in_flight.retain(|(to, input)| *to != victim && !is_word(input));

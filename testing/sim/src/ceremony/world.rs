@@ -26,7 +26,7 @@ pub(super) struct World {
     pub(super) cut: BTreeSet<(PeerIndex, PeerIndex)>,
     /// The same, until all nodes reconnect.
     pub(super) cut_for_now: BTreeSet<(PeerIndex, PeerIndex)>,
-    /// The operators that have told the others that they failed.
+    /// The operators that have reported their own failure to the others.
     has_reported: BTreeSet<PeerIndex>,
     disturbances: u64,
     hash: [u8; 32],
@@ -146,7 +146,7 @@ impl World {
         }
     }
 
-    /// A node that has failed tells all others, as the host does.
+    /// Makes each failed node notify all others, as the real host does.
     fn report_failures(&mut self) {
         for node in &self.simulation.nodes {
             let me = node.plan.me();

@@ -1,4 +1,5 @@
-//! What must hold whatever fails and whoever lies. The checker knows what operators really did, and asks no board.
+//! Checks the invariants that must hold whatever fails and whoever lies. The checker tracks what the operators really did, and does not
+//! rely on any suggestion pool.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -50,7 +51,7 @@ pub(super) struct Checker {
     nodes: u8,
     pub(super) liars: BTreeSet<PeerIndex>,
     suggestions: BTreeMap<Id, Suggestion>,
-    /// The statements that operators have signed for this lock, liars too.
+    /// The messages that operators, including liars, have signed for this lock.
     said: BTreeSet<(Id, Kind, PeerIndex)>,
     /// What each operator was shown when it approved on its present machine.
     consents: BTreeMap<(PeerIndex, Id), Content>,
@@ -84,7 +85,7 @@ impl Checker {
         &contents::needed(&self.suggestions[&id].content, self.nodes).0 - &self.liars
     }
 
-    /// An operator has signed a statement with its own key, for this lock.
+    /// Records that an operator signed a message for this lock with its own key.
     pub(super) fn says(&mut self, message: &SignedMessage) {
         let id = message.id();
         self.said.insert((id, message.kind(), PeerIndex(message.operator)));
@@ -108,7 +109,7 @@ impl Checker {
         }
     }
 
-    /// A board has taken a statement from a peer.
+    /// Checks a signed message that a suggestion pool accepted from a peer.
     pub(super) fn takes(&mut self, pool: &SuggestionPool, message: &SignedMessage) {
         let is_said = self.said.contains(&(message.id(), message.kind(), PeerIndex(message.operator)));
         let is_genuine = is_said && message.lock == pool.lock().lock_hash;

@@ -1,4 +1,4 @@
-//! What liars send. They know every statement that was ever made, and share their keys.
+//! Generates the messages that liars send. Liars know every message that was ever signed, and share their keys.
 
 use cluster::NewCluster;
 use eth::{Epoch, Root, SignatureBytes};
@@ -20,11 +20,11 @@ pub(super) enum Lie {
     Suggests,
     /// Sends more suggestions than a node keeps.
     Floods,
-    /// Signs in the name of others, and changes their statements.
+    /// Signs in the name of other operators, and alters their signed messages.
     Forges,
-    /// Sends statements again.
+    /// Resends earlier signed messages.
     Replays,
-    /// Sends what honest operators signed for a former lock, also under the hash of this one.
+    /// Sends what honest operators signed for a previous lock, sometimes under the current lock's hash.
     PreviousLock,
     /// Declines, or says that it has failed.
     Retracts,
@@ -49,7 +49,7 @@ pub(super) struct Liar<'a> {
     pub(super) me: PeerIndex,
     pub(super) cluster: &'a NewCluster,
     pub(super) now: u64,
-    /// Statements that have travelled, the oldest first.
+    /// The signed messages seen on the network, oldest first.
     pub(super) overheard: &'a [SignedMessage],
     /// The suggestions that operators talk about, the oldest first.
     pub(super) topics: &'a mut Vec<Id>,
@@ -58,7 +58,7 @@ pub(super) struct Liar<'a> {
 }
 
 impl Liar<'_> {
-    /// An answer for each of so many nodes.
+    /// Returns one dishonest response for each of `nodes` nodes.
     pub(super) fn lie_to(&mut self, lie: Lie, nodes: usize) -> Vec<Vec<SignedMessage>> {
         match lie {
             Lie::Suggests | Lie::ApprovesAll => vec![self.response(lie); nodes],

@@ -1,4 +1,4 @@
-//! An honest node with its operator: it drives its board as `node::changes` does, and keeps what `store::changes` keeps.
+//! An honest node and its operator. It drives its suggestion pool as `node::changes` does, and persists what `store::changes` persists.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use reconfiguration::{Action, Content, Id, InEffect, Kind, Rejection, SignedMess
 use super::checker::Checker;
 use super::contents;
 
-/// A rule that the nodes break, to show that the checker notices.
+/// A deliberate bug in the simulated nodes, to show that the checker detects it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A restored node takes its own approval, which a peer passes on, for its operator's consent.
     TrustsRelayedApproval,
     /// It acts as soon as its own operator has approved.
     ActsAlone,
-    /// It asks its board what was due a day ago.
+    /// The node requests its suggestion pool's due actions with a time that is a day old.
     ActsLate,
     /// It forgets a suggestion when it has the new lock.
     ForgetsNewLock,
@@ -83,7 +83,7 @@ impl Node {
         self.restart();
     }
 
-    /// Takes an answer. Returns how many of its statements are refused.
+    /// Processes a peer's response. Returns how many of its signed messages were rejected.
     pub(super) fn receive(&mut self, messages: Vec<SignedMessage>, checker: &mut Checker) -> u64 {
         let mut refused = 0;
         for message in messages {
@@ -132,7 +132,7 @@ impl Node {
         self.store(said, checker)
     }
 
-    /// The operator approves. If the machine fails just then, it has stored the consent, but not the statement.
+    /// Simulates the operator's approval. If the machine crashes at that moment, it has stored the consent but not the signed message.
     pub(super) fn approve(
         &mut self,
         id: Id,

@@ -16,14 +16,14 @@ use crate::world::fake::{Random, hash};
 
 /// Events with faults, for each node.
 const EVENTS_PER_NODE: usize = 100;
-/// Rounds without faults that a change may take. In each, every node asks every other one.
+/// The number of fault-free rounds that a change may take. In each round, every node polls every other one.
 const ROUNDS: usize = 12;
 
 pub(super) struct World<'a> {
     cluster: &'a NewCluster,
     /// The honest nodes.
     nodes: BTreeMap<PeerIndex, Node>,
-    /// Answers on their way, with who gets them.
+    /// The responses in flight, each with its recipient.
     in_flight: Vec<(PeerIndex, Vec<SignedMessage>)>,
     overheard: Vec<SignedMessage>,
     topics: Vec<Id>,
@@ -165,7 +165,7 @@ impl World<'_> {
         }
     }
 
-    /// Answers overtake each other, and some are lost.
+    /// Delivers a random in-flight response, so responses are reordered. Some are lost.
     fn deliver_any(&mut self) {
         if !self.in_flight.is_empty() {
             let response = self.in_flight.swap_remove(self.random.below(self.in_flight.len()));
@@ -207,7 +207,8 @@ impl World<'_> {
         };
     }
 
-    /// An operator that insists follows the advice of a refusal, and declines what is in the way.
+    /// Makes an operator approve a suggestion. If `insists` is set, the operator follows a rejection's advice, declines the conflicting
+    /// suggestion and tries again.
     fn approve(
         &mut self,
         peer: PeerIndex,
@@ -299,7 +300,7 @@ impl World<'_> {
             }
             self.round();
             if self.checker.carried_out.contains(&id) || self.checker.locks.contains(&id) {
-                // The others hear of it.
+                // Let the other nodes learn of it.
                 return (0..2).for_each(|_| self.round());
             }
         }

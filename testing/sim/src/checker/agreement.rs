@@ -53,7 +53,7 @@ impl Agreement {
         )
     }
 
-    /// A node asks its ledger to permit a decision.
+    /// Checks a node's permit request for a decided value: it must match its duty, and agree with all other decisions for that duty.
     pub(crate) fn decided(&mut self, duty: Duty, request: &Request) -> Verdict {
         ensure(
             request.duty.slot == duty.slot && duty.kind.is_slashable(),
@@ -66,7 +66,7 @@ impl Agreement {
         ensure(*known == roots, Invariant::OneDecision, || format!("{duty} has two decisions"))
     }
 
-    /// Duties without a permit have one decision, too: all clients get the same answer to one request.
+    /// Checks that all validator clients get the same response to the same query. Duties without a permit must have a single decision too.
     pub(crate) fn given(&mut self, query: (ClientAction, Root), response: Root) -> Verdict {
         let known = self.given.entry(query).or_insert(response);
         ensure(*known == response, Invariant::OneDecision, || format!("{query:?} has two different answers"))

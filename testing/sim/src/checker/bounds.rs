@@ -11,7 +11,7 @@ const SLOTS_ALIVE: usize = 8 * 3 + 2;
 const KINDS_AGREED: usize = 5;
 const KINDS_SIGNED: usize = 13;
 
-/// Seats of a validator: it may be in every sync subcommittee.
+/// The maximum number of assignments per validator in one duty. A validator may be in every sync subcommittee.
 const MAX_ASSIGNMENTS: usize = 4;
 
 /// Exits that are kept for a validator and share.

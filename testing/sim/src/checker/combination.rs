@@ -17,9 +17,9 @@ type Process = (usize, u32);
 pub(crate) struct Combination {
     /// How signatures are made.
     cryptography: Cryptography,
-    /// The nodes that released a partial signature of a root, by duty and seat.
+    /// The nodes that released a partial signature of a root, by duty and assignment.
     signed: BTreeMap<(Duty, Assignment), BTreeMap<Root, BTreeSet<usize>>>,
-    /// What a node signed for a seat since its last restart.
+    /// The root that a node has signed for each assignment since its last restart.
     once: BTreeMap<(Process, Duty, Assignment), Root>,
     completed: BTreeSet<(Process, Duty, Assignment)>,
     published: BTreeMap<(Duty, Assignment), (Root, BTreeSet<usize>)>,
@@ -120,17 +120,17 @@ impl Combination {
         Ok(())
     }
 
-    /// All roots that any node signed for the seat.
+    /// Returns all roots that any node signed for the assignment.
     pub(crate) fn roots(&self, duty: Duty, assignment: Assignment) -> BTreeSet<Root> {
         self.signed.get(&(duty, assignment)).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
 
-    /// The nodes that published the duty of the seat.
+    /// Returns the number of nodes that published the duty for this assignment.
     pub(crate) fn publishers(&self, duty: Duty, assignment: Assignment) -> usize {
         self.published.get(&(duty, assignment)).map_or(0, |(_, nodes)| nodes.len())
     }
 
-    /// Whether the node published the duty of the seat.
+    /// Whether `node` published the duty for this assignment.
     pub(crate) fn has_published(&self, node: usize, duty: Duty, assignment: Assignment) -> bool {
         self.published.get(&(duty, assignment)).is_some_and(|(_, nodes)| nodes.contains(&node))
     }
@@ -139,13 +139,13 @@ impl Combination {
         self.published.keys().copied()
     }
 
-    /// The seats for which the duty was published.
+    /// Returns the assignments for which the duty was published.
     pub(crate) fn published_assignments(&self, duty: Duty) -> impl Iterator<Item = Assignment> {
         self.published.keys().filter(move |(of, _)| *of == duty).map(|(_, assignment)| *assignment)
     }
 }
 
-/// The signatures of a publication, by seat.
+/// Returns the signatures in a publication, by assignment.
 pub(crate) fn items(
     spec: &Spec,
     assignments: &[Assignment],

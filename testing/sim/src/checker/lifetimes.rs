@@ -10,11 +10,12 @@ use super::invariant::{Invariant, Verdict, ensure};
 /// The duties that running nodes expect and have not reported yet.
 #[derive(Debug, Default)]
 pub(crate) struct Lifetimes {
-    /// By node and duty: how many seats are open, and when the last of them was added.
+    /// The number of open assignments and the time when the last one was added, by node and duty.
     open: BTreeMap<(usize, Duty), (usize, Time)>,
 }
 
-/// When a duty is over, as docs/protocol/wire.md 3.3 has it. The engine is not asked, since it is what is being checked.
+/// Returns when a duty ends according to docs/protocol/wire.md 3.3. This is computed independently of the engine, which is the code under
+/// test.
 fn end(duty: Duty, spec: &Spec) -> i64 {
     let slot_ns = spec.slot_duration_ns();
     let epoch_ns = slot_ns * spec.slots_per_epoch as i64;

@@ -13,7 +13,7 @@ const TOLERANCE: f64 = 0.03;
 /// How many standard errors may come on top.
 const STANDARD_ERRORS: f64 = 4.0;
 
-/// Worlds that an average needs before it is judged. The error of fewer says little.
+/// The minimum number of simulated worlds before an average is checked against its bound. With fewer, the error estimate is unreliable.
 const ENOUGH_WORLDS: u64 = 30;
 
 fn usual(conditions: Worlds, kind: DutyKind, measure: Measure) -> Option<f64> {

@@ -41,7 +41,7 @@ pub fn expected(case: Case) -> Expected {
         Case::Value(ValueKind::Priorities, _) => NOT,
         Case::Value(ValueKind::PayloadVote, reason) => of_payload_vote(reason),
         Case::Value(kind, reason) => of_reason(reason)[kind as usize],
-        // Where the own beacon node's value is refused and nothing is decided, that refusal is given as the cause.
+        // If the local beacon node's value is rejected and nothing is decided, that rejection is given as the cause.
         Case::Request(reason) | Case::Missed(reason) if is_seen_in_own_values(reason) => FEW,
         Case::Request(reason) => of_reason(reason)[4],
         Case::Submission(reason) => of_reason(reason)[5],
@@ -63,7 +63,7 @@ pub fn expected(case: Case) -> Expected {
         Case::Event(
             EventKind::TrustedBeforeGenesis | EventKind::TrustedAlone | EventKind::TrustedByOperator,
         ) => Expected::Unreached("no notice is given if the ledger is trusted from the start"),
-        // Few worlds are long enough for a node that waits because no peer answers.
+        // Few worlds run long enough for a node to finish waiting when no peer responds.
         Case::Event(EventKind::TrustedAfterWaiting) => FEW,
         // Real duplicates count as liars, whose engines are not counted here.
         Case::Event(EventKind::RunsTwiceAndIsOlder | EventKind::RunsTwiceAndIsNewer) => FEW,
@@ -180,7 +180,7 @@ const fn of_payload_vote(reason: Reason) -> Expected {
     }
 }
 
-/// Where worlds reach a refusal of the ledger: for a proposed value, and for a decided one.
+/// Returns the expected coverage of a ledger rejection: first for a proposed value, then for a decided one.
 const fn of_rejection(rejection: RejectionKind) -> [Expected; 2] {
     match rejection {
         RejectionKind::UnknownValidator => [FIRST, FIRST],

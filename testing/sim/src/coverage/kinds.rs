@@ -181,7 +181,7 @@ kinds! {
 }
 
 kinds! {
-    /// Notices of an engine.
+    /// The kinds of engine events.
     EventKind of EngineEvent {
         EngineEvent::Started(_) => Started,
         EngineEvent::RoundTimeout { missing: Missing::Proposal, .. } => RoundLackedProposal,
@@ -302,7 +302,7 @@ kinds! {
 }
 
 kinds! {
-    /// Refusals of the ledger.
+    /// The kinds of ledger rejections.
     RejectionKind of Rejection {
         Rejection::UnknownValidator => UnknownValidator,
         Rejection::DutyMismatch => DutyMismatch,

@@ -45,7 +45,7 @@ impl World {
         self.machines[at].disk.past.used.insert(shares);
     }
 
-    /// Whether the shares of this machine have ended, and the nodes around it can tell it so.
+    /// Whether this machine's key shares have expired, and the nodes that it can reach are able to inform it.
     fn is_warned(&self, own: &Machine) -> bool {
         let (lock, operator) = (own.disk.lock, own.disk.operator);
         if self.last_epoch(lock).is_none_or(|last| self.epoch <= last) {
@@ -129,7 +129,7 @@ impl World {
         self.counts.excused += u64::from(self.attesting.len() > 1);
         let is_true = |machine: &Machine| {
             let disk = &machine.disk;
-            // A parcel may come from several changes ahead, and tells only when its own shares begin.
+            // A share bundle may come from several changes ahead, and only states when its own shares take over.
             let mut ends =
                 self.false_last_epochs(machine).chain(self.last_epoch(disk.lock)).chain(self.handover(disk));
             disk.signer.promised().is_none_or(|last| ends.any(|end| end == last))

@@ -58,7 +58,7 @@ pub(super) struct Disk {
     pub(super) next: Option<NextDirectory>,
     /// A next lock with added validators that a switch has archived, because the key shares seemed to be replaced.
     pub(super) archived_next: Option<NextDirectory>,
-    /// The former locks whose shares the node keeps, with their last epoch.
+    /// The previous locks whose key shares the node still keeps, each with its last epoch.
     pub(super) old_shares: BTreeMap<usize, Epoch>,
     /// By operator and lock. Their content has the numbers of the backups that open them, in place of an encryption.
     pub(super) share_bundles: BTreeMap<(usize, usize), ShareBundle>,
@@ -72,7 +72,7 @@ pub(super) struct Disk {
     pub(super) are_keys_watched: bool,
     /// The lock whose shares the operator has confirmed, and when.
     pub(super) confirmed: Option<(usize, u64)>,
-    /// What the board says of the operator's leaving.
+    /// The epoch after which the operator leaves the cluster, according to the suggestion pool.
     pub(super) leaves_after: Option<Epoch>,
     pub(super) has_left: bool,
     pub(super) brake: StoredBrake,
@@ -84,7 +84,7 @@ pub(super) struct Disk {
 /// What has happened to a disk. Only the checker reads it, so it does not depend on what the product has stored.
 #[derive(Clone, Default)]
 pub(super) struct Past {
-    /// Tells the disks of one operator apart. The first one has the number zero.
+    /// Distinguishes the disks of one operator, counting from zero.
     pub(super) number: usize,
     /// The locks whose shares have ended in a ceremony in which the node took part.
     pub(super) witnessed: BTreeSet<usize>,

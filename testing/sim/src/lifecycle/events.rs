@@ -23,7 +23,7 @@ impl World {
                     if self.random.one_in(4) {
                         all.for_each(|at| self.take_snapshot(at));
                     }
-                    // The new shares are in no parcel yet.
+                    // The new shares are not in any share bundle yet.
                     let losses = if self.random.one_in(8) { 2 } else { 0 };
                     self.change().into_iter().take(losses).for_each(|at| self.lose_machine(at, false));
                 }

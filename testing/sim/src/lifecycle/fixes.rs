@@ -1,4 +1,4 @@
-//! What the operators do after the faults. Each follows the remedy that its own node names.
+//! Simulates what the operators do after the faults. Each applies the fix that their own node recommends.
 
 use reconfiguration::lifecycle::{Fix, SharesState};
 
@@ -14,7 +14,7 @@ impl World {
             let Some(process) = &machine.process else { continue };
             match process.shares.fix(self.epoch) {
                 Some(fix) => self.follow(at, fix),
-                // The status then says that the node's lock differs from its peers', with the same remedy.
+                // The status then says that the node's lock differs from its peers', and recommends the same fix.
                 None if process.shares == SharesState::Current && machine.disk.lock != self.latest() => {
                     self.restore_or_stop(at);
                 }
@@ -26,7 +26,7 @@ impl World {
         has_helped
     }
 
-    /// The other operators truthfully answer the questions that a remedy asks.
+    /// Applies a fix to the machine at index `at`. If the fix needs information from the other operators, they give it truthfully.
     fn follow(&mut self, at: usize, fix: Fix) {
         let disk = &self.machines[at].disk;
         let has_changed = self.shares(disk.lock) != self.shares(self.latest());
@@ -46,7 +46,8 @@ impl World {
         }
     }
 
-    /// The operator restores the right backup with its parcel. If it has none or was removed, it stops its node for good.
+    /// Restores the right backup, together with the operator's share bundle. If there is no such backup or the operator was removed, stops
+    /// the node permanently.
     fn restore_or_stop(&mut self, at: usize) {
         let latest = self.latest();
         let (operator, lock) = (self.machines[at].disk.operator, self.machines[at].disk.lock);

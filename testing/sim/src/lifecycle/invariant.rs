@@ -24,9 +24,11 @@ pub enum Invariant {
     SwitchHappens,
     /// After the faults, a node with ended shares knows that if one of its peers was there.
     ReplacementIsLearned,
-    /// After the faults, a restored node that knows its end has the latest lock if one of its peers has the parcel.
+    /// After the faults, a restored node that knows that its lock was replaced has the latest lock, if one of its peers has its share
+    /// bundle.
     NodeCatchesUp,
-    /// After the operators have followed their nodes' remedies, every node that still runs has the latest lock and knows of no end.
+    /// After the operators have applied the recommended fixes, every running node has the latest lock, and none believes that this lock was
+    /// replaced.
     FixWorks,
     /// In the end the cluster attests, unless too many of its latest shares are lost.
     ClusterAttests,

@@ -1,4 +1,4 @@
-//! What nodes tell each other about the ends of locks and about parcels, and what the liar makes of it.
+//! Simulates how nodes exchange replacement proofs and share bundles, and how the liar tampers with them.
 
 use eth::Epoch;
 use reconfiguration::share_bundle::{Label, ShareBundle};
@@ -24,7 +24,7 @@ impl World {
         }
     }
 
-    /// Whether one node can ask the other: on their connection, or as a visitor.
+    /// Whether one node can send requests to the other, over their regular connection or a recovery link.
     fn can_reach(&self, own: &Machine, other: &Machine) -> bool {
         let (Some(own_process), Some(other_process)) = (&own.process, &other.process) else { return false };
         let has_same_shares = self.shares(own.disk.lock) == self.shares(other.disk.lock);
@@ -59,7 +59,7 @@ impl World {
         let (Some(own_process), Some(other_process)) = (&own.process, &other.process) else { return };
         let (operator, lock, peer) = (own.disk.operator, own.disk.lock, other.disk.operator);
         let mut evidence = other_process.proofs.evidence(&own_process.proofs.locks_to_query());
-        // A removed operator gets no parcel, and gives none.
+        // A removed operator neither receives nor serves share bundles.
         if !self.locks[lock].operators.contains(&peer) {
             return self.learn(requester, &evidence);
         }
@@ -105,7 +105,8 @@ impl World {
         }
     }
 
-    /// The liar withholds the newest parcels and damages others. Now and then it reports an early end, also in the names of others.
+    /// Makes the liar withhold the newest share bundles and corrupt others. It occasionally reports a premature lock replacement, sometimes
+    /// in the names of other operators.
     fn lie(&mut self, liar: usize, lock: usize, offered: &mut Vec<ShareBundle>) -> Vec<SignedMessage> {
         offered.truncate(if self.is_quiet { 0 } else { self.random.below(offered.len() + 1) });
         if let Some(last) = offered.pop_if(|_| self.random.one_in(40)) {

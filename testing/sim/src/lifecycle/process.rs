@@ -83,7 +83,7 @@ impl World {
         Some(step)
     }
 
-    /// The disks from which a waiting node hears its honest peers.
+    /// Returns the disks of the honest peers that are visible to a waiting node, as pairs of operator and disk number.
     fn confirming_disks(&self, at: usize) -> Vec<(usize, usize)> {
         let own = &self.machines[at];
         if own.process.iter().all(|process| process.check.is_none()) {
@@ -137,7 +137,7 @@ impl World {
         })
     }
 
-    /// What each operator's node tells the one on this machine.
+    /// Returns what each operator's node reports to the node on this machine.
     pub(super) fn operators(&self, at: usize) -> BTreeMap<PeerIndex, Operator> {
         let own = &self.machines[at];
         let reported = |operator: usize| {

@@ -182,7 +182,7 @@ impl World {
             }
             Operation::ReplaceLock => disk.lock = next.lock,
             Operation::RemoveNext => self.end_switch(at),
-            // A world knows the former locks and their generations anyway, and has no watermarks.
+            // A world already knows the previous locks and their generations, and has no watermarks.
             Operation::ArchiveLock | Operation::NoteBegin(_) | Operation::CarryOverFiles => {}
             // An earlier attempt has done these.
             Operation::ReplaceSignatures

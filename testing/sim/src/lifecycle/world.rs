@@ -24,12 +24,12 @@ pub(super) static KEYS: LazyLock<Vec<(NodeKey, NodePublicKey)>> = LazyLock::new(
     keys.map(|key| (key.clone(), key.public_key())).collect()
 });
 
-/// A rule that the nodes lack, to show that worlds notice it.
+/// A deliberate bug in the simulated nodes, to show that the simulation detects it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A quiet chain alone releases a restored node, and no ledger obeys an end.
     TrustsQuietChain,
-    /// Former shares, their parcels and their backups are destroyed at the switch.
+    /// Old key shares, their share bundles and their backups are destroyed at the switch to the next lock.
     DeletesEarly,
     /// Nodes talk only to peers with the same shares.
     NeverVisits,
@@ -52,11 +52,11 @@ pub struct Counts {
     pub restores: u64,
     /// Snapshots that were rolled back, or have booted beside the operator's present machine.
     pub snapshots: u64,
-    /// Parcels that restored nodes have taken.
+    /// The number of share bundles that restored nodes have accepted.
     pub share_bundles: u64,
     /// Ends that nodes without a promise have learned.
     pub replacements: u64,
-    /// Deletions of former shares.
+    /// The number of times that old key shares were deleted.
     pub deletions: u64,
     /// Kills between two actions, or within a switch.
     pub kills: u64,
@@ -136,7 +136,7 @@ pub(super) struct Process {
     /// The other operators that ran this node's lock at its last step, each with the number of its disk.
     pub(super) confirming: Vec<(usize, usize)>,
     pub(super) shares: SharesState,
-    /// What the engine has been told: whether peers contradict the key shares.
+    /// Whether the engine has been notified that peers contradict this node's key shares.
     pub(super) is_contradicted: bool,
     /// The latest epoch in which each operator has attested with this node's shares.
     pub(super) attested: BTreeMap<usize, Epoch>,
@@ -169,7 +169,8 @@ pub(super) struct World {
     /// Copies of whole disks, each with its number in the trace.
     pub(super) snapshots: Vec<(usize, Disk)>,
     pub(super) homes: Homes,
-    /// It signs everything with all shares that it has ever had, tells everybody that it runs their lock, and forges what it can.
+    /// The lying operator, if any. It signs everything with all shares that it has ever had, claims to each peer to be running that peer's
+    /// lock, and forges what it can.
     pub(super) liar: Option<usize>,
     /// Whether the liar announces other key shares instead, to stop its peers.
     pub(super) liar_contradicts: bool,
@@ -191,9 +192,9 @@ pub(super) struct World {
     /// Ended shares that are in use again in one of the manual's two cases: all their operators have appeared with them to a restored node,
     /// or a threshold with a snapshot among it has signed where nobody could warn it.
     pub(super) revived: BTreeSet<Root>,
-    /// Whether the faults have ended. The liar then withholds all parcels, so that the nodes come to rest.
+    /// Whether the faults have ended. The liar then withholds all share bundles, so that the nodes settle.
     pub(super) is_quiet: bool,
-    /// Whether the operators have begun to help. Nobody brings new trouble then.
+    /// Whether the operators have started applying fixes. From then on, nobody causes new problems.
     pub(super) is_helped: bool,
     /// What the nodes have done in this epoch that the checker has to look at.
     pub(super) deeds: Vec<Deed>,
@@ -345,7 +346,7 @@ impl World {
             .any(|held| held >= lock && self.shares(held) == self.shares(lock))
     }
 
-    /// A backup with which this operator gets its shares of that lock, if need be with a parcel of an honest node.
+    /// Finds a backup from which this operator can recover its key shares for `lock`, if necessary with a share bundle from an honest node.
     pub(super) fn way_back(&self, operator: usize, lock: usize) -> Option<usize> {
         let opens = |number: usize| {
             let later = (lock..self.locks.len()).filter(|later| self.shares(*later) == self.shares(lock));

@@ -36,7 +36,7 @@ impl Plan {
         self.faults.sort_by_key(|planned| planned.at);
     }
 
-    /// In one world of eight, blocks come when attestations are due, and the beacon nodes of some operators keep their first answer.
+    /// In one world in eight, blocks arrive when attestations are due, and some operators' beacon nodes cache their first response.
     pub(super) fn draw_caches(&mut self, base: u64) {
         let mut random = Random::new(base ^ 0x0cac_4ed0);
         if !random.one_in(8) {

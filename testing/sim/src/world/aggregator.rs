@@ -108,7 +108,7 @@ impl World {
         BeaconCommitteeSelection { validator_index, slot, selection_proof }
     }
 
-    /// The same proofs, as clients send them that ask which validators aggregate.
+    /// Returns an epoch's partial selection proofs, in the form used by clients that query which validators aggregate.
     fn aggregator_queries(&self, node: usize, epoch: Epoch) -> Vec<AggregatorQuery> {
         let first = self.spec.first_slot(epoch).0;
         let slots = (first..first + self.spec.slots_per_epoch).map(Slot);
@@ -198,7 +198,8 @@ impl World {
         self.checks.proven(duty, assignment, signed.signing_root(&self.spec), proof);
     }
 
-    /// The client gets the head, if the beacon node answers. A node of the fast protocol chooses it, unless the client follows events.
+    /// Gives the validator client the head, if the beacon node responds. With the fast protocol, the node chooses that head, unless the
+    /// client follows events.
     pub(super) fn client_requests_head(&mut self, node: usize, slot: Slot) {
         if !self.nodes[node].has_beacon() {
             return;
@@ -268,7 +269,7 @@ impl World {
         self.chain.attesters(slot).into_iter().filter(is_selected).collect()
     }
 
-    /// Whether the client sends the request: it asks for aggregates only if it knows a selected validator.
+    /// Whether the validator client sends this request. It requests aggregates only if it knows of a selected validator.
     pub(super) fn client_requests_aggregate(&self, node: usize, what: ClientAction) -> bool {
         match what {
             ClientAction::Aggregate(slot, committee) => {

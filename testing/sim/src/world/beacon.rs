@@ -1,4 +1,4 @@
-//! The values that beacon nodes give, and their answers about blocks.
+//! The values that simulated beacon nodes produce, and their responses to queries about blocks.
 
 mod state;
 mod transient_fault;

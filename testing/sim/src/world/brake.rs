@@ -14,7 +14,7 @@ use crate::checker::Invariant;
 pub struct BrakeState {
     /// What its disk has.
     pub stored: BrakeRecord,
-    /// Whether its present engine was told of a slashing.
+    /// Whether the node's current engine has been notified of a slashing.
     is_notified: bool,
     /// Whether any of its engines was.
     was_notified: bool,
@@ -35,8 +35,8 @@ impl World {
         }
     }
 
-    /// Tells the engine what its beacon node says of slashings, if that has changed. Paired worlds go without, since the old rules have no
-    /// brake.
+    /// Notifies the engine of the slashings that its beacon node reports, if they have changed. Paired worlds skip this, since the old
+    /// rules have no brake.
     pub(super) fn report_slashings(&mut self, node: usize) {
         let it = &mut self.nodes[node];
         let is_slashed = it.beacon.reports_slashing && self.settings.paired.is_none();

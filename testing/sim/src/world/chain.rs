@@ -206,7 +206,7 @@ impl Chain {
         self.sync_members(self.spec.epoch_of(Slot(slot.0 + 1)))
     }
 
-    /// The seats that are selected to contribute in the slot, and their validators.
+    /// Returns the assignments that are selected to contribute in the slot, and their validators.
     pub fn contributors(&self, slot: Slot) -> Vec<(Assignment, ValidatorIndex)> {
         let assignments = |member: SyncMember| {
             let assignment =

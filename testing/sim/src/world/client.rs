@@ -58,7 +58,7 @@ pub enum ClientAction {
     Block(Slot),
     /// Selection proofs of the slots of an epoch.
     CommitteeSelections(Epoch),
-    /// Selection proofs of its sync committee seats.
+    /// The selection proofs for the client's sync committee assignments.
     SyncSelections(Slot),
     /// The aggregate of a committee.
     Aggregate(Slot, CommitteeIndex),
@@ -150,7 +150,7 @@ impl World {
         self.put(node, what, query);
     }
 
-    /// A client that still waits for the attestation data when aggregates are due asks for the aggregate once it has the data.
+    /// If a client is still waiting for the attestation data when aggregates are due, it requests the aggregate once it has the data.
     fn request_after_the_attestation(&mut self, node: usize, slot: Slot, what: ClientAction) {
         if self.nodes[node].actions.values().any(|(_, open)| *open == ClientAction::Attestation(slot)) {
             self.schedule(self.now.plus_ms(100), Event::Query { node, what });

@@ -56,7 +56,8 @@ impl World {
         self.nodes[node].ledger = Some(ledger);
     }
 
-    /// The ledger, reopened if it closed itself, and told the time of the node's clock. None while the disk cannot be read.
+    /// Returns the node's ledger, reopened if it closed itself, and set to the time of the node's clock. Returns `None` while the disk is
+    /// unreadable.
     pub(super) fn open_ledger(&mut self, node: usize) -> Option<&mut Ledger<MemoryStore>> {
         let disk = self.nodes[node].disk;
         let is_closed = self.nodes[node].ledger.as_ref().is_some_and(Ledger::is_closed);
@@ -85,7 +86,7 @@ impl World {
         Some(ledger)
     }
 
-    /// The node's ledger, in which a test may record anything. The node tells it the time again before each use.
+    /// Returns the node's ledger, in which a test may record anything. The node resets the ledger's time before each use.
     pub fn ledger(&mut self, node: usize) -> &mut Ledger<MemoryStore> {
         let ledger = self.nodes[node].ledger.as_mut().expect("a node has a ledger");
         ledger.set_present(Present { slot: Slot(u64::MAX), slots_per_epoch: self.spec.slots_per_epoch });

@@ -9,7 +9,7 @@ use super::World;
 use super::fake::keys;
 use crate::checker::Invariant;
 
-/// The published messages by which a beacon node may tell that a validator is live. The Beacon API allows all.
+/// The kinds of published messages from which a beacon node may infer that a validator is live. The Beacon API allows all of them.
 const SIGNS_OF_LIFE: [DutyKind; 6] = [
     DutyKind::Attester,
     DutyKind::Proposer,
@@ -24,12 +24,12 @@ const SIGNS_OF_LIFE: [DutyKind; 6] = [
 pub struct SplitKeys {
     /// The epochs that the nodes' doppelganger check demands to be quiet.
     pub quiet_epochs: u64,
-    /// The last epoch in which the former client attests with the whole keys. None if it was stopped in time.
+    /// The last epoch in which the previous validator client attests with the whole keys. `None` if it was stopped in time.
     pub other_client_until: Option<Epoch>,
 }
 
 impl World {
-    /// Reports which validators were seen in the epoch, through the cluster or through the former client.
+    /// Reports which validators were seen in the epoch, through the cluster or through the previous validator client.
     pub(super) fn check_liveness(&mut self, node: usize, epoch: Epoch) {
         let is_seen =
             |duty: &Duty| self.spec.epoch_of(duty.slot) == epoch && SIGNS_OF_LIFE.contains(&duty.kind);
@@ -42,7 +42,7 @@ impl World {
         self.input_from_beacon(node, Input::Liveness { epoch, live });
     }
 
-    /// Checks that an honest node signs nothing slashable for an epoch in which the former client signs.
+    /// Checks that an honest node signs nothing slashable for an epoch in which the previous validator client signs.
     pub(super) fn check_for_doppelganger(&mut self, node: usize, set: &PartialSet) {
         let is_beside_it =
             set.duty.kind.is_slashable() && self.has_other_client(self.spec.epoch_of(set.duty.slot));

@@ -13,7 +13,7 @@ use super::{Event, Node, World};
 const STATUS_MS: i64 = 300;
 const STATUS_TIMEOUT_MS: i64 = 2_300;
 
-/// How long a beacon node is waited for before the next one is asked too.
+/// How long to wait for a beacon node before sending a hedged request to the next one.
 const HEDGE_MS: i64 = 200;
 
 /// The branch of announced blocks that do not exist.
@@ -35,7 +35,7 @@ pub struct Endpoints {
     pub requested: Vec<(BeaconNodeId, Slot)>,
     /// The blocks that they have built.
     pub built: Vec<(BeaconNodeId, Root)>,
-    /// The signing roots for which it has asked its ledger for a permit.
+    /// The signing roots for which the node has requested a permit from its ledger.
     pub permits: Vec<(Duty, Root)>,
 }
 
@@ -76,7 +76,8 @@ impl Endpoints {
         }
     }
 
-    /// The rules for a new engine. Until it ranks the beacon nodes they are asked in the configured order, and spares last.
+    /// Returns the beacon node rules for a new engine, and resets the ranking. Until the engine ranks the beacon nodes, they are queried in
+    /// the configured order, with spares last.
     pub(super) fn start(&mut self) -> BeaconRules {
         let roles = &self.setup.rules.roles;
         let ids = (0..).map(BeaconNodeId).take(roles.len());
@@ -259,7 +260,7 @@ impl World {
         let beacon = self.nodes[node].beacon_at_mut(position);
         beacon.lacks_block.take_if(|lacked| *lacked == slot);
         if beacon.responds() && self.settings.head_ms.is_some() {
-            // A verified head reports a target too, whether or not the beacon node is asked again.
+            // A verified head reports a target too, whether or not the beacon node is queried again.
             let beacon = self.nodes[node].beacon_at(position);
             if self.is_honest(node) && !beacon.is_optimistic() {
                 self.checks.reported(&self.chain.attestation_data(slot, beacon));

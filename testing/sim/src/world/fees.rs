@@ -7,7 +7,7 @@ use super::fake::keys;
 use super::{Node, World};
 use crate::checker::Invariant;
 
-/// Full epochs in which a former fee recipient stays valid (docs/protocol/registrations.md).
+/// The number of full epochs for which a previous fee recipient stays valid (docs/protocol/registrations.md).
 const GRACE_EPOCHS: u64 = 2;
 
 /// A new fee recipient of all validators, and the epoch of the change.
@@ -19,7 +19,7 @@ impl Node {
         self.fee_changes.last().map_or(self.fee_recipient, |(address, _)| *address)
     }
 
-    /// What its engine is told of each validator.
+    /// Returns the configuration that the node's engine gets for each validator.
     pub(super) fn validator(&self) -> ValidatorConfig {
         let mut validator = ValidatorConfig::paying(self.fee_recipient);
         self.fee_changes.iter().for_each(|(address, epoch)| validator.change_to(*address, *epoch));
@@ -58,8 +58,8 @@ impl World {
         self.step(node, Input::FeeRecipients(changed));
     }
 
-    /// A beacon node pays a new recipient from the first, second or third epoch after the change on, so some pay the former one for
-    /// as long as that is allowed. One that pays a stranger goes on doing so.
+    /// Updates the fee recipient of the node's beacon nodes. They switch in the first, second or third epoch after a change, so some pay
+    /// the previous recipient for as long as that is allowed. A beacon node that pays a stranger keeps doing so.
     pub(crate) fn send_recipient_to_beacon(&mut self, node: usize) {
         let epoch = self.spec.epoch_of(self.slot());
         let it = &mut self.nodes[node];

@@ -18,7 +18,7 @@ use super::{Event, World};
 /// Slots before a proposal from which on clients send its preferences.
 const PREFERENCES_AHEAD: u64 = 3;
 
-/// The builders that proposers ask for a payload.
+/// The builders from which proposers request a payload.
 const BUILDERS: [&str; 2] = ["one.example", "other.example"];
 
 impl Chain {
@@ -160,7 +160,7 @@ fn builder_secret(builder: u8) -> bls::SecretKey {
 }
 
 impl World {
-    /// Tells a running node that the cluster trusts the builder with this number with so many Gwei.
+    /// Notifies a running node that the cluster trusts builder number `builder` for up to `trusted_gwei`.
     pub fn trust_builder(&mut self, node: usize, builder: u8, trusted_gwei: u64) {
         let key = eth::PublicKeyBytes(builder_secret(builder).public_key().to_bytes());
         let url = "https://builder.example".to_owned();
@@ -186,7 +186,7 @@ impl World {
         }
     }
 
-    /// The question for the payload of the block that the client signed.
+    /// Returns the query for the payload of the block that the client signed.
     pub(super) fn payload_query(&self, node: usize, slot: Slot) -> Option<ClientQuery> {
         let block = self.nodes[node].memory.blocks.get(&slot).copied()?;
         Some(ClientQuery::Payload { slot, block })
@@ -223,7 +223,7 @@ impl World {
         self.hand_in_later(node, ClientAction::PayloadVote(slot), Submission::PayloadAttestations(votes));
     }
 
-    /// The client signs what the proposer of a later slot asks of builders.
+    /// Makes the validator client sign the proposer preferences for a later slot.
     pub(super) fn client_prefers(&mut self, node: usize, slot: Slot) {
         let chain = self.chain_of(node);
         let Some(proposer) = chain.proposer(slot) else { return };

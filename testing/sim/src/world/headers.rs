@@ -9,7 +9,7 @@ use eth::{Root, Slot};
 use super::beacon::Beacon;
 use super::chain::{self, Chain, block_root};
 
-/// The first answer that is preferred, or else the first answer, with the beacon node that gave it.
+/// Returns the first preferred response, or else the first response, with the beacon node that gave it.
 fn choose<T>(
     beacons: &[&Beacon],
     request: impl Fn(&Beacon) -> Option<T>,

@@ -5,7 +5,7 @@ use duty::Input;
 use super::World;
 
 impl World {
-    /// Tells the node to stop, as its operator does, and runs until it has.
+    /// Requests a graceful shutdown of the node, as its operator would, and runs until the node has stopped.
     pub fn stop(&mut self, node: usize) {
         self.step(node, Input::Leave);
         while self.nodes[node].engine.as_ref().is_some_and(|engine| !engine.may_stop()) {

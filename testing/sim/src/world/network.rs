@@ -13,9 +13,9 @@ use super::{Event, World};
 /// The connections between nodes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Network {
-    /// Directions that are cut. Both ends notice.
+    /// The link directions that are cut. Both ends detect this.
     cut: BTreeSet<(usize, usize)>,
-    /// Directions in which everything is lost. No node notices.
+    /// The link directions in which all messages are lost. No node detects this.
     silent: BTreeSet<(usize, usize)>,
     /// When broken connections work again. Messages are lost until then.
     broken: BTreeMap<(usize, usize), Time>,
@@ -37,7 +37,7 @@ pub enum Packet {
     Message(PeerMessage),
     /// A query of the rollback check.
     WatermarkQuery {
-        /// The node that asks.
+        /// The node that sent the request.
         requester: usize,
         /// The number of the query.
         id: WatermarkQueryId,
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// Cuts one direction. The sender notices.
+    /// Cuts one direction of a link. The sender detects this.
     fn cut(&mut self, from: usize, to: usize) {
         if self.network.cut.insert((from, to)) {
             let peer = self.peer(to);
@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// Loses everything in one direction. Neither node notices.
+    /// Drops all messages in one direction. Neither node detects this.
     pub fn drop_silently(&mut self, from: usize, to: usize) {
         if from != to {
             self.network.silent.insert((from, to));
@@ -80,7 +80,7 @@ impl World {
     /// Repairs all connections.
     pub fn heal(&mut self) {
         let silent = std::mem::take(&mut self.network.silent);
-        // Nodes notice the silence, and connect again.
+        // Nodes detect the silence, and reconnect.
         let pairs: BTreeSet<_> = silent.into_iter().map(|(a, b)| (a.min(b), a.max(b))).collect();
         for pair in pairs {
             self.break_connection(pair);
@@ -123,7 +123,7 @@ impl World {
         if runs(&node) { node } else { others().unwrap_or(node) }
     }
 
-    /// The running nodes of other operators from which a request of this node gets an answer.
+    /// Returns the other operators' running nodes that would respond to a request from this node.
     pub(super) fn reachable_from(&self, node: usize) -> Vec<usize> {
         let is_lost = |way| self.network.cut.contains(&way) || self.network.silent.contains(&way);
         let mut peers = self.peers_of(node);
@@ -227,7 +227,7 @@ impl World {
         self.input_in(to, after_ms, input);
     }
 
-    /// Breaks a connection, since a stream loses nothing else. Both ends notice, and connect again.
+    /// Breaks a connection, which is the only way in which a stream loses data. Both ends detect this, and reconnect.
     fn break_connection(&mut self, (a, b): (usize, usize)) {
         if self.is_broken(a, b) {
             return;

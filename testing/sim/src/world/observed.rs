@@ -172,9 +172,11 @@ impl World {
         Ok(())
     }
 
-    /// Whether a node that skips rounds has decided before the timer alone would have ended that round. The number of its round says
-    /// nothing of the time. With everyday trouble the round may take the doubled time, as it may under the old rules. A slow
-    /// node's vote may then just miss a round that is being skipped, and the next one takes five delays.
+    /// Whether a node that skips rounds decided before the timer alone would have ended `round`. With skipping, the round number says
+    /// nothing about the time.
+    ///
+    /// With a routine fault, the round may take twice as long, as it may under the old rules. A slow node's vote may then just miss a round
+    /// that is being skipped, and the next round takes five network delays.
     fn is_skipped_in_time(&self, node: usize, duty: Duty, round: u64) -> bool {
         let (due_ns, extra_ms) = match duty.kind {
             DutyKind::Proposer => (0, 500),
@@ -256,7 +258,7 @@ impl World {
         expected
     }
 
-    /// Asserts that every request of a validator client was answered.
+    /// Asserts that every validator client request got a response.
     pub fn assert_nobody_waits(&self) {
         self.expect_to_hold(self.check_nobody_waits());
     }
@@ -280,7 +282,7 @@ impl World {
         })
     }
 
-    /// The time of a node's first notice that fits.
+    /// Returns the time of the node's first event that matches `fits`.
     pub fn when(&self, node: usize, fits: impl Fn(&EngineEvent) -> bool) -> Option<Time> {
         self.nodes[node].events.iter().find(|(_, event)| fits(event)).map(|(at, _)| *at)
     }
@@ -297,7 +299,7 @@ impl World {
         honest.filter_map(|node| node.memory.attested.get(&Slot(slot))).next().copied()
     }
 
-    /// The slots in which honest nodes have asked their ledgers to permit checkpoints of the invalid fork, each with the node.
+    /// Returns the slots in which honest nodes requested a permit for checkpoints of the invalid fork, each with the node.
     pub fn invalid_permits(&self) -> Vec<(u64, usize)> {
         let is_invalid = |node: &Node, slot: Slot, root: Root| {
             let misled = self.chain.attestation_data(slot, &Beacon { is_misled: true, ..Beacon::default() });
@@ -375,7 +377,7 @@ mod tests {
         world.crash(2);
         world.start(2);
         world.run_until_slot(12);
-        // The node has already asked its peers, so it does not notice.
+        // The node has already queried its peers, so it does not detect the rollback.
         world.checks.rolled_back.insert(2);
         world.restore(2, copy);
         let verdict = world.try_run_until(world.at(14, 0));

@@ -9,6 +9,6 @@ pub trait Observer {
     fn started(&mut self, node: usize, me: PeerIndex, now: Time);
     /// The node's engine is about to get this input.
     fn before_step(&mut self, node: usize, engine: &Engine, input: &Input, now: Time);
-    /// The engine has answered the input with these outputs.
+    /// Called after each engine step, with the outputs that the step produced.
     fn after_step(&mut self, node: usize, engine: &Engine, outputs: &[Output], now: Time);
 }

@@ -42,7 +42,7 @@ impl World {
         self.input_from_beacon(node, input);
     }
 
-    /// The reserve is asked only if no preferred beacon node responds.
+    /// Checks a block with the node's preferred beacon nodes. A reserve beacon node is queried only if no preferred one responds.
     pub(super) fn check_block(&mut self, node: usize, duty: Duty, block: Root) {
         let is_refused = self.is_refused_once(node, "header", duty);
         let it = &self.nodes[node];

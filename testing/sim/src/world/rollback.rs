@@ -58,7 +58,7 @@ impl World {
         }
     }
 
-    /// Sends the reply to the node that asked.
+    /// Sends a watermark reply to the node that sent the query.
     pub(super) fn reply_watermarks(&mut self, node: usize, id: WatermarkQueryId, reply: WatermarkReply) {
         if let Some(requester) = self.requesters.remove(&id) {
             self.deliver(node, requester, Packet::WatermarkReply(reply));

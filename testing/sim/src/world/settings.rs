@@ -22,7 +22,7 @@ pub struct Settings {
     pub old_nodes: Vec<usize>,
     /// The nodes whose validator clients sign only full blocks.
     pub full_block_nodes: Vec<usize>,
-    /// The nodes whose validator clients sign the head of the last event, without asking their node for it.
+    /// The nodes whose validator clients sign the head from the latest event, instead of requesting it from their node.
     pub event_driven_nodes: Vec<usize>,
     /// Makes the world comparable with one under other rules: each link has a fixed delay, and heads and requests of clients come at the
     /// same times. The number selects the stream of the remaining random choices.
@@ -35,7 +35,7 @@ pub struct Settings {
     pub propose_every: u64,
     /// Validators in a committee. Of 64 one in four aggregates, of less than 32 all do.
     pub committee_length: u64,
-    /// Validators of the cluster in the sync committee. The third, the sixth and so on have two seats.
+    /// The number of the cluster's validators in the sync committee. Every third one has two committee positions.
     pub sync_members: u8,
     /// Epochs of a sync committee period.
     pub sync_period: u64,
@@ -45,7 +45,7 @@ pub struct Settings {
     pub min_bid_gwei: u64,
     /// Whether clients request one complete selection proof at a time.
     pub one_selection_per_request: bool,
-    /// Whether clients also ask which of their validators aggregate.
+    /// Whether clients also query which of their validators aggregate.
     pub queries_aggregators: bool,
     /// Least and greatest delay of a message.
     pub delay_ms: (i64, i64),

@@ -39,7 +39,7 @@ impl World {
         self.trace(node, event, |_| Some(Vec::new()));
     }
 
-    /// An honest peer tells what it has seen of the node, and since when it has listened.
+    /// Traces an honest peer's report of which of the node's signatures it has seen, and since when it has been listening.
     pub(super) fn trace_claim(&mut self, node: usize, input: &Input) {
         let Input::WatermarkReply { from, reply } = input else { return };
         let (Some(seen), Some(since)) = (&reply.seen, reply.since) else { return };

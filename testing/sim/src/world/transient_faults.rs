@@ -6,7 +6,7 @@ use super::beacon::{BeaconRequest, TransientFault};
 use super::{Event, World};
 
 impl World {
-    /// Takes the node's planned lapse, if it is for this output.
+    /// Takes the node's planned transient fault, if it applies to this output.
     pub(super) fn take_transient_fault(
         &mut self,
         node: usize,
@@ -18,7 +18,7 @@ impl World {
             .take_if(|(request, _)| BeaconRequest::of(output) == Some(*request))
     }
 
-    /// Carries out a request that meets a lapse.
+    /// Executes a beacon node request that hits a transient fault.
     pub(super) fn carry_out_with_fault(
         &mut self,
         node: usize,

@@ -71,7 +71,7 @@ impl World {
         it.clock_jumped_at = Some(self.now);
     }
 
-    /// The node has asked to be restarted.
+    /// Schedules a restart that the node has requested.
     pub(super) fn restart_soon(&mut self, node: usize) {
         let restarts = self.nodes[node].restarts;
         self.schedule(self.now.plus_ms(RESTART_MS), Event::Restart { node, restarts });

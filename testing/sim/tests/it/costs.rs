@@ -1,14 +1,14 @@
-//! A sample of the bounds on what duties cost. Among a few hundred random worlds, too few are alike for their averages to be judged.
+//! Tests a sample of the bounds on what duties cost. A few hundred random worlds include too few similar ones to check their averages.
 
 use sim::cost::Costs;
 use sim::plan::{Plan, QUIET_SLOTS};
 use sim::routine_fault::RoutineFault;
 use sim::run::run;
 
-/// An average is judged from thirty worlds on.
+/// The number of worlds per sample. An average is only checked with at least thirty.
 const WORLDS: usize = 32;
 
-/// Runs worlds with the fast protocol and without faults, whose plans are chosen, and judges their costs.
+/// Runs fault-free worlds with the fast protocol whose plans match `is_chosen`, and asserts that their costs are within bounds.
 fn require_usual_costs(row: &str, is_chosen: fn(&Plan) -> bool) {
     let plans = (0..100_000).map(|seed| Plan::new(seed, QUIET_SLOTS + 2).only(&[]));
     let plans = plans.filter(|plan| {

@@ -46,7 +46,7 @@ pub(crate) fn a_request_without_a_duty_is_refused_at_once() {
 pub(crate) fn a_validator_attests_from_the_epoch_in_which_it_is_activated() {
     let mut world = World::new(Settings { propose_every: 0, sync_members: 0, ..Settings::default() });
     world.chain.exited.insert(5);
-    // The duties of epoch 2 are asked for ahead of it, when the validator has none.
+    // The duties of epoch 2 are fetched in advance, when the validator has none.
     world.run_until_slot(16);
     world.chain.exited.remove(&5);
     world.run_until_slot(26);

@@ -83,7 +83,7 @@ pub(crate) fn said(out: &[Output], kind: Kind) -> Vec<(u64, Option<Hash>)> {
     drafts.collect()
 }
 
-/// The values that it asks to check.
+/// Returns the hashes of the values for which the outputs request a check.
 pub(crate) fn checks(out: &[Output]) -> Vec<Hash> {
     let checks = out.iter().filter_map(|output| match output {
         Output::Check { value, .. } => Some(*value),

@@ -203,8 +203,8 @@ fn about(like: &ConsensusMessage, kind: Kind, value: Value) -> Packet {
     Packet::Consensus(other)
 }
 
-/// The same votes for the epoch's first block, as if there were no later one. Honest nodes accept this value too, without asking
-/// their beacon nodes.
+/// Returns the same attestations with the epoch's first block as their head, as if there were no later block. Honest nodes accept this
+/// value too, without querying their beacon nodes.
 pub(crate) fn other_head(right: &Value) -> Value {
     let Content::Attester(set) = &right.content else { panic!("it is about attestations") };
     let change = |(key, datum): (&GroupKey, &AttesterDatum)| {

@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use url::Url;
 
-/// The longest wait for an answer of the beacon node.
+/// The timeout for the beacon node's response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 type Error = Box<dyn std::error::Error>;

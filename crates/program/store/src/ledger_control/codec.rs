@@ -17,10 +17,10 @@ use tokio::time::timeout;
 /// The maximum size of a request on the control socket.
 const MAX_REQUEST_BYTES: u64 = 16 << 10;
 
-/// The maximum size of a reply. A full page of the ledger has less than a megabyte.
+/// The maximum size of a reply. A full page of the ledger is under a megabyte.
 const MAX_REPLY_BYTES: u64 = 4 << 20;
 
-/// A node refuses a request that it does not understand. In every release, the refusal begins with these words.
+/// The prefix of the error that a node returns for a request it cannot parse. It is the same in every release.
 pub(super) const UNREADABLE: &str = "the request cannot be read";
 
 /// The timeout for reading a request or writing a message.
@@ -49,8 +49,8 @@ pub(super) enum Query {
 
 /// The reply to [`Query::Read`].
 ///
-/// An earlier release does not know that question, and answers with [`Reply::Refused`]. [`PageReply::Refused`] has the same encoding, so
-/// such an answer can be parsed too.
+/// Earlier releases do not support that query, and respond with [`Reply::Refused`]. [`PageReply::Refused`] has the same encoding, so such a
+/// response can be parsed too.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum PageReply {

@@ -16,7 +16,7 @@ use crate::Error;
 /// may be missing.
 #[derive(Clone, Debug)]
 pub struct LedgerContents {
-    /// The hash of the lock that used the ledger last.
+    /// The hash of the cluster lock that the ledger was last used with.
     pub lock_hash: Root,
     /// The histories of all validators in the ledger, in ascending order of their keys.
     pub history: Interchange,
@@ -27,8 +27,8 @@ pub struct LedgerContents {
     pub is_node_running: bool,
 }
 
-/// Reads a ledger of any cluster. If the ledger's node is running, asks that node for the contents. Otherwise reads the file. Reading the
-/// file blocks the thread, so only the command line may call this function.
+/// Reads a ledger of any cluster. If the ledger's node is running, requests the contents from that node. Otherwise reads the file. Reading
+/// the file blocks the thread, so only the command line may call this function.
 ///
 /// # Errors
 /// The file is missing or damaged. Also fails if another process has the file open but does not serve the contents.

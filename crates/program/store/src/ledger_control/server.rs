@@ -1,4 +1,5 @@
-//! The server of the control socket, in the running node. The socket lies next to the ledger. Only the user that runs the node can connect.
+//! The control socket server, through which other processes access a running node's ledger. The socket is next to the ledger file, and only
+//! the user that runs the node can connect.
 
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -19,8 +20,8 @@ use crate::{DataDirectory, names};
 /// How many connections can queue while one is served.
 const BACKLOG: u32 = 8;
 
-/// The pause after the server fails to accept a connection. The failure means that the system lacks a resource, so an immediate retry would
-/// fail too.
+/// The delay after the server fails to accept a connection. The failure means that the system is out of some resource, so an immediate
+/// retry would fail too.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the path of the control socket that belongs to this ledger.
@@ -121,15 +122,15 @@ async fn serve_one(
     }
 }
 
-/// Builds the refusal for a command that was meant for another cluster. `lock_hash` identifies this node's lock.
+/// Builds the rejection for a command that was meant for another cluster. `lock_hash` identifies this node's lock.
 fn refuse_other_cluster(lock_hash: Root) -> Reply {
     Reply::Refused(format!(
         "the node is running cluster lock {lock_hash}. Pass the slashing DB of the cluster that you are changing"
     ))
 }
 
-/// Executes and logs a ledger command. While this node runs a ceremony, other processes may only ask whether the key shares have a last
-/// epoch. All their other commands are refused.
+/// Executes and logs a ledger command. While this node runs a ceremony, other processes may only query whether the key shares have an
+/// expiry epoch. All their other commands are rejected.
 async fn execute_command(
     command: Command,
     is_from_this_node: bool,
@@ -152,7 +153,7 @@ async fn execute_command(
 /// The node's ceremony writes the key shares' expiry epoch to the ledger. The ledger does not record who wrote an expiry. So a ceremony in
 /// another process could remove that expiry, or mistake it for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
-    // `Command::Unchanged` only asks whether an expiry is stored, so it is always allowed.
+    // `Command::Unchanged` only checks whether an expiry is stored, so it is always allowed.
     if command == Command::Unchanged {
         return None;
     }

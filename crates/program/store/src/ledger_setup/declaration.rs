@@ -14,11 +14,11 @@ use slashing::Interchange;
 use super::{check_import, exists, in_file, read_history};
 use crate::{DataDirectory, Error, directory, names};
 
-/// A declared signing history that was found on disk.
+/// A signing history file (EIP-3076) that is waiting to be imported into the ledger.
 pub(super) struct Declaration {
-    /// The file.
+    /// The path of the signing history file.
     pub(super) path: PathBuf,
-    /// The history of the owner's validators.
+    /// The signing history of the cluster's validators, as read from the file.
     pub(super) history: Interchange,
     /// The error that prevents renaming the file, which would mark it as imported. Never create a ledger from a file with this error. If
     /// that ledger were lost, the node would import the outdated file again.
@@ -41,7 +41,7 @@ pub(super) fn places(data: &DataDirectory) -> Vec<PathBuf> {
     places
 }
 
-/// Returns the paths at which a declared history exists.
+/// Returns the paths of the signing history files that are waiting to be imported.
 pub(super) fn find(data: &DataDirectory) -> Result<Vec<PathBuf>, Error> {
     let mut found = Vec::new();
     for place in places(data) {
@@ -163,7 +163,7 @@ fn is_read_only(error: &io::Error) -> bool {
     matches!(error.kind(), CrossesDevices | PermissionDenied | ReadOnlyFilesystem)
 }
 
-/// Marks a declared history as imported.
+/// Marks a signing history file as imported by renaming it.
 pub(super) fn mark(path: &Path) -> Result<(), Error> {
     fs::rename(path, with_suffix(path, names::IMPORTED_SUFFIX))
         .map_err(|cause| Error::Marking { path: path.to_owned(), cause })

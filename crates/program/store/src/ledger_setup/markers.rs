@@ -1,13 +1,13 @@
-//! Two marker files beside the ledger. Each is written when a node first starts. After a restart, the marker tells the node to continue an
+//! Two marker files next to the ledger. Each is written when a node first starts. After a restart, the marker makes the node resume an
 //! unfinished safety check.
 //!
 //! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with these keys. So at its
-//! first start, the node watches for such attestations. After a restart, the node continues this check if the marker still exists. A
-//! restarted node never begins a new check. Such a check would mistake the cluster's own attestations for another client's.
+//! first start, the node watches for such attestations. After a restart, the node resumes this check if the marker still exists. A
+//! restarted node never starts a new check, which would mistake the cluster's own attestations for another client's.
 //!
-//! **After Charon.** A Charon node keeps no ledger, so a new ledger in its directory lacks Charon's signatures. While the marker exists,
-//! the node signs only after the last epoch and slot that Charon could have signed. The node also ignores `--trust-ledger` until the
-//! rollback check has passed.
+//! **After Charon.** A Charon node keeps no ledger, so a new ledger in its directory is missing Charon's signatures. While the marker
+//! exists, the node signs only after the last epoch and slot that Charon could have signed. The node also ignores `--trust-ledger` until
+//! the rollback check has passed.
 
 use std::path::PathBuf;
 
@@ -144,7 +144,7 @@ pub fn trace_of_phalanx(data: &DataDirectory) -> Result<Option<PathBuf>, Error> 
     first_existing(traces_of_a_node(data).into_iter().chain(history_files))
 }
 
-/// Returns the paths that would show that a node has run here: the ledger and its companion files. They need not exist.
+/// Returns the paths that would show that a node has run here: the ledger and its related files. They need not exist.
 fn traces_of_a_node(data: &DataDirectory) -> Vec<PathBuf> {
     let history_files = declaration::places(data);
     // A history file gets this suffix once a ledger has imported it.

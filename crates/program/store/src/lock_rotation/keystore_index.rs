@@ -1,5 +1,5 @@
-//! Which file of a directory holds which key share. Finding that out means reading every keystore, while the whole cluster waits for its
-//! switch. So the steps of a switch share an index.
+//! An index of which keystore file holds which key share. Building it means reading every keystore while the whole cluster waits for the
+//! switch to the next lock, so the steps of a switch share one index.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use eth::PublicKeyBytes;
 
 use crate::Error;
 
-/// The readable keystores of a directory that state their public key.
+/// An index of a directory's keystores by public key. Keystores that are unreadable or do not state their public key are omitted.
 pub(super) struct KeystoreIndex {
     pub(super) directory: PathBuf,
     keystores: Vec<(PathBuf, PublicKeyBytes)>,
@@ -28,7 +28,7 @@ impl KeystoreIndex {
         wanted.map(|(path, _)| path.clone()).collect()
     }
 
-    /// Returns those of the shares that have no keystore.
+    /// Returns the subset of `shares` that have no keystore.
     pub(super) fn missing(&self, shares: &BTreeSet<PublicKeyBytes>) -> BTreeSet<PublicKeyBytes> {
         let present = self.keystores.iter().map(|(_, key)| *key).collect();
         shares - &present

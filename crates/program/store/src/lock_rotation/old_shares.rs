@@ -1,4 +1,5 @@
-//! The keystores of former locks. They are deleted once every operator has working, backed-up new shares (`reconfiguration::lifecycle::Retention`).
+//! The archived keystores of previous locks. They are deleted once every operator has working, backed-up new shares
+//! (`reconfiguration::lifecycle::Retention`).
 //!
 //! ```text
 //!   former-locks/ID/
@@ -20,10 +21,10 @@ use super::{
 use crate::directory::{replace_file, sync_directory};
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "store::lock_rotation::former";
 
-/// A node's keystores of one former lock.
+/// A node's archived keystores from one previous cluster lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OldShares {
     /// The directory of the keystores.
@@ -82,14 +83,15 @@ fn last_epoch(archive: &Path) -> Option<Epoch> {
     String::from_utf8(note).ok()?.trim().parse().ok().map(Epoch)
 }
 
-/// Deletes the key cache of key shares that have ended. It opens nothing without their keystores, so a failure must not stop a switch.
+/// Deletes the key cache of expired key shares. The cache is useless without their keystores, so a failure is only logged and does not stop
+/// the switch.
 pub(super) fn discard_key_cache(data: &DataDirectory) {
     if let Err(why) = custody::remove_key_cache(&data.path(names::KEY_CACHE)) {
         tracing::warn!(target: LOG_TARGET, topic = "change", %why, help = "delete it manually", "Failed to delete the key cache of the old key shares");
     }
 }
 
-/// Moves the keystores of the given key shares into the former cluster lock's archive. It is safe to repeat the call after a crash at any
+/// Moves the keystores of the given key shares into the previous cluster lock's archive. It is safe to repeat the call after a crash at any
 /// point.
 pub(super) fn archive_keystores(
     index: &KeystoreIndex,

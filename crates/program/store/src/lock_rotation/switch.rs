@@ -1,4 +1,4 @@
-//! Carries out the switch to the next lock. `reconfiguration::switch::Plan` lists the operations and their order.
+//! Executes the switch to the next cluster lock. `reconfiguration::switch::Plan` lists the operations and their order.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -21,7 +21,7 @@ use crate::peer_watermarks::WatermarkFile;
 use crate::row::Switch;
 use crate::{Error, backups, cluster_files, ledger_setup, names, recovery, replacement_proofs};
 
-/// A switch that is under way.
+/// The state of a switch to the next cluster lock while it is in progress.
 struct Switching<'a> {
     lock_rotation: &'a LockRotation,
     paths: &'a NodePaths,
@@ -29,11 +29,11 @@ struct Switching<'a> {
     next: Lock,
     /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
     last_epoch: Option<Epoch>,
-    /// The public keys of the node's key shares in the former lock.
+    /// The public keys of the node's key shares in the previous lock.
     old_shares: BTreeSet<PublicKeyBytes>,
     /// The public keys of the node's key shares in the next lock.
     new_shares: BTreeSet<PublicKeyBytes>,
-    /// The directory that keeps the former lock.
+    /// The directory in which the previous lock is archived.
     archive: PathBuf,
     replacement_proofs: ReplacementProofs,
     /// The node's keystores, once the new ones have been moved beside the old ones.
@@ -82,7 +82,7 @@ impl LockRotation {
 }
 
 impl Switching<'_> {
-    /// Carries out one file operation of the switch. Each variant of [`Operation`] describes its effect.
+    /// Executes one file operation of the switch. Each variant of [`Operation`] describes its effect.
     fn carry_out(&mut self, operation: Operation) -> Result<(), Error> {
         let data = &self.paths.data;
         match operation {

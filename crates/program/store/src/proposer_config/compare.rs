@@ -11,7 +11,8 @@ use url::Url;
 
 use super::{Existing, Problem, Settings, ValidatorSettings};
 
-/// The fields that matter here. All are optional, and others are ignored, since Charon's releases add their own.
+/// The fields of a proposer config file that are compared. All are optional, and unknown fields are ignored because Charon's releases add
+/// their own.
 #[derive(Deserialize)]
 struct Document {
     proposer_config: Option<BTreeMap<String, Entry>>,
@@ -38,7 +39,7 @@ struct BuilderEntry {
     url: String,
 }
 
-/// Charon quotes its numbers, and a handwritten file may not.
+/// A JSON number that may be quoted. Charon quotes its numbers, but a handwritten file might not.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(try_from = "serde_json::Value")]
 struct Number(u64);
@@ -51,10 +52,10 @@ impl TryFrom<serde_json::Value> for Number {
     }
 }
 
-/// One setting that differs.
+/// One setting in which the file differs from the cluster's settings.
 struct Difference {
     what: String,
-    /// The command or setting with which the cluster or the node adopts the file's value.
+    /// The command or setting that would make the cluster or the node adopt the file's value.
     adopt: Option<String>,
 }
 
@@ -110,7 +111,7 @@ impl Settings {
         })
     }
 
-    /// The fee recipient comes first.
+    /// Lists the settings in which the file differs from the cluster's settings, starting with the fee recipient.
     fn differences(&self, document: Document) -> Vec<Difference> {
         let entries = document.proposer_config.unwrap_or_default().into_iter();
         let entries: BTreeMap<String, Entry> =

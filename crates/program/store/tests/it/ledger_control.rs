@@ -79,7 +79,7 @@ fn request(what: Signable, slot: Slot, kind: Kind) -> Request {
     Request { duty: DutyId { slot, kind }, items }
 }
 
-/// The code of the refusal, or `granted`.
+/// Requests a permit, and returns the rejection's code or `granted`.
 async fn verdict(ledger: &Custody, request: Request) -> &'static str {
     let permit = ledger.permit(request).await.expect("the disk works");
     permit.refused().first().map_or("granted", |(_, rejection)| rejection.code())
@@ -316,7 +316,7 @@ async fn by_hand_how_long_requests_wait_beside_the_export_of_ten_thousand_valida
     let _server = setup.server(&ledger);
     let (began, path, mut waits) = (std::time::Instant::now(), setup.ledger.clone(), Vec::new());
     let export = tokio::spawn(async move { read(&path, Detail::All).await });
-    // The thread is asked from a runtime of its own, as the node has other threads for the socket.
+    // Query the ledger thread from a separate executor, because the node also serves the socket on other threads.
     let requesting = tokio::task::spawn_blocking(move || {
         while !export.is_finished() {
             let requested_at = std::time::Instant::now();

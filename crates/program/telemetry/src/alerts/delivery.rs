@@ -1,4 +1,4 @@
-//! Brings messages to one receiver, however slow or broken it is.
+//! Delivers alert messages to one receiver, with rate limiting and retries in case it is slow or broken.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,54 +15,57 @@ use tokio::sync::Notify;
 use super::message::Message;
 use super::receiver::{Receiver, Request, Service, without_subdomain};
 
-/// The pause between two requests. It is the rate of ntfy, and within those of Telegram (20 a minute in a group) and Slack (one a
-/// second).
+/// The minimum interval between two requests. It matches ntfy's rate limit, and is within those of Telegram (20 a minute in a group) and
+/// Slack (one a second).
 const BETWEEN_REQUESTS: Duration = Duration::from_secs(5);
-/// The longest pause after a failure.
+/// The maximum backoff after a failed delivery.
 const MAX_BACKOFF: Duration = Duration::from_secs(120);
-/// How often a message is sent again after a refusal that may pass. A proxy may refuse while the service behind it restarts.
+/// How many times a message is retried after a rejection that may be transient. A proxy may reject requests while the service behind it
+/// restarts.
 const RETRIES_AFTER_REJECTION: u32 = 5;
-/// The longest pause that a receiver can demand. The limit of ntfy.sh is for a day.
+/// The longest retry delay that a receiver can request, in seconds. It is one day because ntfy.sh has a daily limit.
 const LONGEST_DEMANDED_S: f64 = 86_400.0;
-/// The most that is read of an answer.
+/// The maximum number of bytes read from a receiver's response.
 const MAX_RESPONSE_BYTES: usize = 16 << 10;
 
 /// Why a message was not delivered.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Failure {
-    /// The cause and the remedy. It has nothing of the address, and no text of the answer, which may repeat the address.
+    /// The cause and how to fix it. Contains no part of the secret URL, and no text from the response, which may echo the URL.
     pub(super) why: String,
-    /// The least pause before the next attempt. `None` if the same request would fail again.
+    /// The minimum delay before the next attempt. `None` if the same request would fail again.
     retry_after: Option<Duration>,
-    /// Whether the address or its credentials may be wrong, so that only a few attempts are worth making.
+    /// Whether the URL or its credentials may be wrong, in which case only a few attempts are made.
     is_rejection: bool,
 }
 
 impl Failure {
-    /// The least pause before the next attempt, if there is to be one. `rejections` counts those of this message.
+    /// Returns the minimum delay before the next attempt, or `None` to give up. `rejections` counts how often this message has been
+    /// rejected.
     fn retry(&self, rejections: &mut u32) -> Option<Duration> {
         *rejections += u32::from(self.is_rejection);
         if *rejections <= RETRIES_AFTER_REJECTION { self.retry_after } else { None }
     }
 }
 
-/// What waits for a receiver. It is one message at most, because later ones are folded into it.
+/// The queue for one receiver. It holds at most one message, because later ones are merged into it.
 #[derive(Default)]
 pub(super) struct Outbox {
-    /// When the latest request has failed, if it has.
+    /// When the latest request failed, or `None` if it did not fail.
     failed_at: Mutex<Option<tokio::time::Instant>>,
-    /// With the number of the latest message in it.
+    /// The pending message, and the sequence number of the latest message merged into it.
     waiting: Mutex<Option<(Message, u64)>>,
     filled: Notify,
 }
 
 impl Outbox {
-    /// Whether the latest request has failed. A refused message is not repeated, so its failure counts only for an hour.
+    /// Whether the latest request failed within the last hour. The time limit is needed because a rejected message is dropped, so no retry
+    /// clears its failure.
     pub(super) fn has_failed_lately(&self) -> bool {
         self.failed_at.lock().is_some_and(|time| time.elapsed() < Duration::from_secs(3_600))
     }
 
-    /// It never waits.
+    /// Queues a message, merging it into the pending one if there is any. Never waits for the receiver.
     pub(super) fn put(&self, message: Message, number: u64) {
         let mut waiting = self.waiting.lock();
         let earlier = waiting.take().map(|(earlier, _)| earlier).unwrap_or_default();
@@ -78,7 +81,7 @@ impl Outbox {
         });
     }
 
-    /// Runs for ever. `delivered` is raised to the number of each message that has arrived.
+    /// Delivers queued messages to the receiver, and never returns. Raises `delivered` to the sequence number of each delivered message.
     pub(super) async fn deliver(self: Arc<Self>, to: Receiver, sender: String, delivered: Arc<AtomicU64>) {
         let mut backoff = Backoff::new(BETWEEN_REQUESTS, MAX_BACKOFF);
         let mut latest = 0;
@@ -116,7 +119,7 @@ impl Outbox {
     }
 }
 
-/// One attempt. It takes ten seconds at most, and follows no redirect.
+/// Makes one attempt to deliver a message. Times out after ten seconds, and does not follow redirects.
 pub(super) async fn send(to: &Receiver, message: &Message, sender: &str) -> Result<(), Failure> {
     let passing = |why| Failure { why, retry_after: Some(Duration::ZERO), is_rejection: false };
     let Request { url, content_type, body } = to.request(message, sender);
@@ -143,7 +146,7 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
         _ => "check the URL and its credentials",
     };
     let help = named_cause(service, body).unwrap_or_else(|| help.to_owned());
-    // Discord has the pause in the header and in the body, and Telegram documents it only in the body.
+    // Discord puts the retry delay in both the header and the body. Telegram documents it only in the body.
     let demanded = header.or(body["retry_after"].as_f64()).or(body["parameters"]["retry_after"].as_f64());
     let demanded =
         demanded.and_then(|seconds| Duration::try_from_secs_f64(seconds.min(LONGEST_DEMANDED_S)).ok());
@@ -159,7 +162,7 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
     Failure { why: format!("HTTP {status}: {help}"), retry_after, is_rejection }
 }
 
-/// The remedy for a cause that the answer names, where the status alone would lead to wrong advice.
+/// Returns help text for a specific error in the response body, for cases where the status code alone would lead to wrong advice.
 fn named_cause(service: Service, body: &Value) -> Option<String> {
     if let (Service::Telegram, Some(id)) = (service, body["parameters"]["migrate_to_chat_id"].as_i64()) {
         return Some(format!("the group is now a supergroup, so use chat_id={id}"));

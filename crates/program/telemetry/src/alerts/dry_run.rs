@@ -1,4 +1,4 @@
-//! The alerts of a simulated node, which has neither a clock nor a receiver.
+//! Runs the alerting logic for a simulated node, which has no real clock and no receivers.
 
 use std::collections::BTreeSet;
 
@@ -11,20 +11,20 @@ use super::message::State;
 use super::scheduler::AlertScheduler;
 use super::situation::{Situation, Sources};
 
-/// Decides like a running node, and only lists what it would send.
+/// Makes the same alerting decisions as a running node, but only records the alerts that it would send.
 #[derive(Debug)]
 pub struct DryRun {
     scheduler: AlertScheduler,
     now: u64,
     blind_until: Slot,
-    /// The keys of all alerts so far that were no good news.
+    /// The keys of all warning and failure alerts sent so far.
     pub alarms: Vec<String>,
-    /// The keys of all alerts whose end was announced, until the caller takes them.
+    /// The keys of the alerts that were announced as resolved. They accumulate until the caller takes them.
     pub ended: Vec<String>,
 }
 
 impl DryRun {
-    /// The alerts of a node that starts for the first time, at this Unix time.
+    /// Creates the alerting state of a node that first starts at Unix time `now`.
     pub fn new(now: u64) -> DryRun {
         DryRun {
             scheduler: AlertScheduler::new(None, now),
@@ -35,13 +35,13 @@ impl DryRun {
         }
     }
 
-    /// Keeps only what a node stores.
+    /// Simulates a restart, keeping only the alerting state that a node stores on disk.
     pub fn restart(&mut self, now: u64) {
         let scheduler = AlertScheduler::new(Some(self.scheduler.memory().clone()), now);
         *self = DryRun { scheduler, alarms: std::mem::take(&mut self.alarms), ..DryRun::new(now) };
     }
 
-    /// Runs until the moment of these facts, as if they had held since the last call.
+    /// Advances the scheduler to `facts.now`, as if these facts had held since the last call.
     pub fn run_until(&mut self, facts: Facts, earnings: &Latest, spec: &Spec) {
         let end = facts.now;
         let slots_since = |time: u64| end.saturating_sub(time) * 1_000 / spec.slot_duration_ms;

@@ -1,5 +1,5 @@
-//! Loses each kind of duty at each stage, and each message about fees. The verdict, whose troubles `check` prints, the alerts and the
-//! metrics have to show it with its cause, and to clear when it ends.
+//! Tests that lose each kind of duty at each stage, and each fee-related message. The verdict (whose findings `check` prints), the alerts
+//! and the metrics must show the loss with its cause, and clear when it ends.
 
 use std::collections::BTreeSet;
 
@@ -124,7 +124,8 @@ impl Node {
         facts
     }
 
-    /// The remedy of the trouble with this key. All views must agree on it. `alert` is the beginning of its alert's key.
+    /// Returns the help text of the finding with this key, and asserts that all views agree on the finding. `alert` is the prefix of its
+    /// alert's key.
     fn shown(&self, key: &str, alert: &str) -> Option<String> {
         let verdict = diagnosis::diagnose(&self.facts());
         let finding = verdict.problems.iter().find(|finding| String::from(finding.key) == key);

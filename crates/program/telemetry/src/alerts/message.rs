@@ -1,26 +1,26 @@
-//! A message for the operator, before it is put into the form of a service.
+//! An alert message for the operator, before it is formatted for a particular service.
 
 use diagnosis::status::Level;
 use serde::Serialize;
 
-/// The most alerts of a message. It bounds what waits for a receiver that is away.
+/// The maximum number of alerts in a message. This bounds the backlog for an unreachable receiver.
 const MOST_ALERTS: usize = 32;
 
-/// The alerts that the text of a message spells out.
+/// The number of alerts that a message's text shows in full. The rest are only counted.
 const SPELLED_OUT: usize = 6;
 
-/// The most characters that are kept of a text which somebody else has chosen.
+/// The length, in characters, to which untrusted text is truncated.
 const FOREIGN_CHARACTERS: usize = 160;
 
-/// One thing that the operator is told.
+/// One notification for the operator: a problem that started or ended, or a one-off event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Alert {
-    /// The same at the beginning and the end of a trouble.
+    /// Identifies the problem or event. A problem's start and end alerts have the same key.
     pub(super) key: String,
     pub(super) state: State,
     pub(super) level: Level,
     pub(super) title: String,
-    /// What to do, in sentences.
+    /// What the operator should do, in full sentences.
     #[serde(rename = "remedy")]
     pub(super) help: String,
 }
@@ -30,20 +30,20 @@ pub(super) struct Alert {
 pub(super) enum State {
     Begun,
     Ended,
-    /// Something has happened that has no end, such as a block.
+    /// A one-off event that has no later resolution, such as a block proposal.
     #[serde(rename = "news")]
     Event,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Message {
-    /// Unix seconds.
+    /// When the message was created, in Unix seconds.
     pub(super) time: u64,
-    /// The worst comes first.
+    /// The message's alerts, most severe first.
     pub(super) alerts: Vec<Alert>,
-    /// How many more there were.
+    /// The number of alerts that were dropped because the message was full.
     left_out: usize,
-    /// The cluster's margin, unless the node waits for its beacon node.
+    /// A summary of how many more node failures the cluster can tolerate. `None` while the node waits for its beacon node.
     pub(super) margin: Option<String>,
 }
 
@@ -55,7 +55,7 @@ impl Message {
         Message { time, alerts, left_out, margin }
     }
 
-    /// One message in place of this one, which has not been delivered, and a later one. Of each trouble the latest word counts.
+    /// Merges a later message into this undelivered one. If both have an alert with the same key, the later alert wins.
     pub(super) fn followed_by(mut self, later: Message) -> Message {
         self.alerts.retain(|old| later.alerts.iter().all(|new| new.key != old.key));
         let mut both = Message::new(later.time, [later.alerts, self.alerts].concat(), later.margin);
@@ -75,7 +75,8 @@ impl Message {
         self.alerts.first().map_or("", |worst| &worst.title)
     }
 
-    /// What follows the title. The margin comes early, because a phone shows only the first lines.
+    /// Returns the message body that follows the title. The cluster's failure margin comes early, because a phone shows only the first
+    /// lines.
     pub(super) fn text(&self, sender: &str) -> String {
         // The title of an outage already has it.
         let margin = self.margin.iter().filter(|margin| !self.title().ends_with(*margin));
@@ -97,8 +98,8 @@ impl Message {
     }
 }
 
-/// A text that a peer has chosen, as one short line in which no app finds a mention, a link or a command. Apps look for these even in
-/// plain text, so the characters that begin them are replaced by ones that look alike.
+/// Sanitises text chosen by a peer into one short line in which no chat app finds a mention, a link or a command. Apps detect these even in
+/// plain text, so their trigger characters are replaced with lookalikes.
 pub(super) fn inert(text: &str) -> String {
     let following = text.chars().skip(1).chain([' ']);
     // One dot makes a number, and a second one may make an IPv4 address.

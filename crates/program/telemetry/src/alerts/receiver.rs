@@ -1,4 +1,4 @@
-//! Where messages go, and the form that each service demands.
+//! Parses alert receiver URLs, and formats a message as the request that each service expects.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,11 +9,12 @@ use url::Url;
 
 use super::message::Message;
 
-/// ntfy turns a message of more than 4,096 bytes into an attachment. Telegram refuses more than 4,096 characters.
+/// The maximum size of a message's text. ntfy turns a message of more than 4,096 bytes into an attachment, and Telegram rejects more than
+/// 4,096 characters.
 const MOST_BYTES: usize = 4_000;
-/// Discord refuses more than 2,000 characters.
+/// The maximum size of a message's text for Discord, which rejects more than 2,000 characters.
 const MOST_BYTES_OF_DISCORD: usize = 2_000;
-/// Discord's flag against previews of links.
+/// Discord's message flag that disables link previews.
 const SUPPRESS_EMBEDS: u32 = 1 << 2;
 
 const SERVICES: [(Service, &str); 5] = [
@@ -33,14 +34,15 @@ pub(super) enum Service {
     Json,
 }
 
-/// An address of `--notify`. It is a secret: `Display` shows only the service and the host, and there is no `Debug`.
+/// A destination for alerts, parsed from a `--notify` URL. The URL is a secret, so `Display` shows only the service and the host, and there
+/// is no `Debug`.
 #[derive(Clone)]
 pub struct Receiver {
     pub(super) service: Service,
     url: Url,
 }
 
-/// A POST request.
+/// The POST request that delivers a message to a receiver.
 pub(super) struct Request {
     pub(super) url: Url,
     pub(super) content_type: &'static str,
@@ -48,7 +50,7 @@ pub(super) struct Request {
 }
 
 impl FromStr for Receiver {
-    /// It repeats nothing of the address.
+    /// The error message, which never quotes the secret URL.
     type Err = String;
 
     fn from_str(text: &str) -> Result<Receiver, String> {
@@ -92,12 +94,14 @@ impl fmt::Display for Receiver {
     }
 }
 
-/// The address of an unknown service, with only the last two labels of its host. Some have their secret in a subdomain.
+/// Formats a generic webhook's URL for display, showing only the last two labels of its host. Some services put their secret in a
+/// subdomain.
 pub fn shown_webhook(url: &Url) -> String {
     without_subdomain(https::web::shown(url), url)
 }
 
-/// The text with only the last two labels of this address's host. An error about a certificate may name the host.
+/// Shortens the URL's host to its last two labels wherever it appears in `text`. Certificate errors may contain the host, whose subdomain
+/// can be a secret.
 pub(super) fn without_subdomain(text: String, url: &Url) -> String {
     let domain = url.domain().unwrap_or_default();
     match domain.trim_end_matches('.').rmatch_indices('.').nth(1) {
@@ -134,7 +138,7 @@ impl Receiver {
         chat.map(|(_, chat)| chat.into_owned())
     }
 
-    /// `sender` names this node and its cluster.
+    /// Builds the request that delivers `message` to this receiver. `sender` identifies this node and its cluster.
     pub(super) fn request(&self, message: &Message, sender: &str) -> Request {
         let title = message.title();
         let text = message.text(sender);

@@ -1,4 +1,4 @@
-//! Decides what is told and when: a state machine from situations to messages, without a clock or a socket.
+//! Decides which alerts are sent and when. It is a state machine from situations to messages, without a clock or a socket.
 
 #[cfg(test)]
 mod tests;
@@ -13,40 +13,41 @@ use serde::{Deserialize, Serialize};
 use super::message::{Alert, Message, State};
 use super::situation::{Concern, Situation, new_stage};
 
-/// A trouble that has not been told is forgotten after a break of so many seconds. With shorter breaks its times add up, so a
-/// node that crashes again and again is noticed.
+/// An unreported problem is forgotten once it has been absent for this many seconds. Across shorter gaps its durations add up, so a node in
+/// a crash loop still triggers an alert.
 const FORGOTTEN_AFTER_S: u64 = 60;
 
-/// For how many seconds a trouble must be gone before its end is told, by the number of its relapses.
+/// How many seconds a problem must be gone before it is reported as resolved, indexed by its number of relapses.
 const CALM_S: [u64; 4] = [10, 300, 1_800, 3_600];
 
-/// A trouble that begins within so many seconds after its end is a relapse.
+/// A problem that recurs within this many seconds after it was resolved counts as a relapse.
 const RELAPSE_S: u64 = 3_600;
 
-/// For how many seconds a message waits for what has the same cause.
+/// How many seconds a message is delayed, so that alerts with the same cause are sent together.
 const GATHER_S: u64 = 3;
 
-/// News is dropped when it is older than this, in seconds.
+/// Events older than this many seconds are not reported.
 const STALE_S: u64 = 3_600;
 
-/// The messages that may be sent at once. News and lesser troubles may use only a part, so that they hold back nothing worse.
+/// The rate limiter's burst size, in messages. Events and minor problems may use only part of it, so that they cannot crowd out severe
+/// alerts.
 const BURST: u64 = 20;
 const MINOR_PROBLEM_BURST: u64 = 15;
 const EVENT_BURST: u64 = 8;
 
-/// Another message is allowed after so many seconds. That makes 200 a day at most, and ntfy.sh allows 250.
+/// The rate limiter allows one more message after this many seconds. That is at most 200 a day, and ntfy.sh allows 250.
 const REFILL_S: u64 = 480;
 
-/// What has been told. It is stored, so that a restart repeats nothing and still tells the end of a trouble.
+/// The record of sent alerts. It is stored on disk, so that a restarted node repeats no alert and still reports when a problem is resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Memory {
-    /// When alerts were first switched on. What happened before is no news.
+    /// When alerts were first enabled. Earlier events are not reported.
     since: u64,
-    /// The nodes to which the positions in the keys of troubles refer.
+    /// The node names, in lock order. Alert keys refer to nodes by their position in this list.
     nodes: Vec<String>,
     #[serde(rename = "troubles")]
     problems: BTreeMap<String, SentAlert>,
-    /// The keys of news, with the time at which each happened.
+    /// The keys of the reported events, with the time at which each happened.
     #[serde(rename = "news")]
     events: BTreeMap<String, u64>,
     /// The last known stage of each validator, in the lock's order.
@@ -58,34 +59,34 @@ struct SentAlert {
     began: u64,
     level: Level,
     ending: String,
-    /// All causes that have been told since it began.
+    /// All causes that have been reported since the problem started.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     causes: BTreeSet<String>,
-    /// Whether a [`Concern::is_of_running_peer`] was seen since it began.
+    /// Whether [`Concern::is_of_running_peer`] has been true at any time since the problem started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_of_running_peer: bool,
 }
 
-/// What has been seen of a trouble since this start.
+/// The history of one problem since this process started.
 #[derive(Debug, Default)]
 struct Course {
-    /// The steps in which it was there.
+    /// The number of one-second scheduler steps in which the problem was present.
     steps: u64,
     last_seen: u64,
-    /// The last step in which it was there or may have been.
+    /// The last time at which the problem was present, or could not be ruled out.
     last_possible: u64,
     ended: Option<u64>,
     relapses: usize,
 }
 
-/// Times are Unix seconds.
+/// Debounces, batches and rate limits alerts. All times are Unix seconds.
 #[derive(Debug)]
 pub(super) struct AlertScheduler {
     memory: Memory,
     courses: BTreeMap<String, Course>,
-    /// Since when there is something to tell.
+    /// The time since which unsent alerts have been waiting.
     due_since: Option<u64>,
-    /// When the whole burst is allowed again.
+    /// When the rate limiter's full burst is available again.
     refilled_at: u64,
 }
 
@@ -101,7 +102,8 @@ impl AlertScheduler {
         &self.memory
     }
 
-    /// Takes the situation of each second. Nothing is queued: a message is the difference between the situation and the memory.
+    /// Processes the current situation, and returns a message if one is due. Call this once a second. Nothing is queued: a message is the
+    /// difference between the situation and the record of sent alerts.
     pub(super) fn step(&mut self, now: u64, situation: &Situation) -> Option<Message> {
         let mut concerns: Vec<&Concern> = Vec::new();
         for concern in &situation.concerns {
@@ -131,7 +133,8 @@ impl AlertScheduler {
         Some(Message::new(now, alerts, situation.margin.clone()))
     }
 
-    /// Forgets the troubles of operators that have left their positions. A dead node that was replaced is not back.
+    /// Forgets the problems of operators that no longer hold their position in the lock. Otherwise a dead node that was replaced would be
+    /// reported as back online.
     fn follow_operators(&mut self, nodes: &[String]) {
         if nodes.is_empty() || nodes == self.memory.nodes {
             return;
@@ -168,7 +171,7 @@ impl AlertScheduler {
         });
     }
 
-    /// Whether it has lasted long enough, and is new, has become worse or has a new cause.
+    /// Whether an alert is due for this problem: it has outlasted its debounce time, and is new, has become worse or has a new cause.
     fn is_due(&self, Concern { alert, debounce_s, causes, .. }: &Concern) -> bool {
         self.courses.get(&alert.key).is_some_and(|course| course.steps > *debounce_s)
             && self
@@ -225,7 +228,7 @@ impl AlertScheduler {
         by_stage.values().filter_map(|validators| new_stage(validators)).collect()
     }
 
-    /// Uses up the allowance for one message, if there is one.
+    /// Takes one message from the rate limiter's quota. Returns false if the quota is used up.
     fn spend(&mut self, now: u64, alerts: &[Alert]) -> bool {
         let burst = |alert: &Alert| match (alert.level, alert.state) {
             (Level::Wrong, _) => BURST,

@@ -1,4 +1,5 @@
-//! What is worth a message at one moment. It is pure, and knows nothing of what has been told.
+//! Derives the problems and events that deserve an alert at one moment. This is a pure function that does not know which alerts were
+//! already sent.
 
 use std::collections::BTreeSet;
 
@@ -19,69 +20,70 @@ use eth::{Slot, Spec};
 
 use super::message::{Alert, State, inert};
 
-/// For how many seconds a trouble lasts before it is told. A restart takes less.
+/// How many seconds a problem must last before it is reported. A restart takes less time than this.
 const DEBOUNCE_S: u64 = 20;
 
-/// A peer that has announced its shutdown may be offline for so many slots without an alert, if the cluster can spare it.
+/// A peer that has announced its shutdown may be offline for this many slots without an alert, if the cluster can spare it.
 const CLEAN_RESTART_SLOTS: u64 = 10;
 
-/// A node finds out within so many slots that its beacon node lags. Until then it takes the blocks of its peers for missed.
+/// How many slots to wait before reporting a missed block. A node can take this long to detect that its beacon node lags, and until then it
+/// mistakes its peers' blocks for missed ones.
 const BLOCK_DOUBT_SLOTS: u64 = 5;
 
 const OWN_NODE: &str = "not_ready";
 const START: &str = "start";
 
-/// A start that takes more epochs than this is a trouble.
+/// A startup that takes more than this many epochs triggers an alert.
 const START_EPOCHS: u64 = 5;
 
 const ENOUGH_NODES: &str = "The cluster is back online";
 
-/// What the node knows. Earnings and validators are empty until it has learnt them.
+/// The node state from which a `Situation` is derived. `earnings` and `validators` are empty until the node has loaded them.
 pub(super) struct Sources<'a> {
     pub(super) facts: Facts,
     pub(super) peer_names: &'a [String],
     pub(super) spec: &'a Spec,
     pub(super) slot: Slot,
-    /// That of the previous situation.
+    /// The `blind_until` of the previous situation.
     pub(super) blind_until: Slot,
     pub(super) earnings: Option<&'a Summary>,
     pub(super) fees: Vec<Fee>,
     pub(super) validators: &'a [ValidatorSummary],
-    /// The validators whose exit this operator has asked for.
+    /// The validators whose exit this operator has requested.
     pub(super) own_exits: BTreeSet<GroupKey>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Situation<'a> {
     pub(super) concerns: Vec<Concern>,
-    /// The facts and their diagnosis. Without them nothing is known to have ended.
+    /// The facts and their diagnosis. While this is `None`, no problem can be considered resolved.
     diagnosis: Option<(Facts, Verdict)>,
-    /// Whether the accounts have been read since the start.
+    /// Whether the earnings have been loaded since the node started.
     knows_earnings: bool,
-    /// What has happened, with its Unix time. It may have been told already.
+    /// One-off events, each with its Unix time. Some may have been reported already.
     pub(super) events: Vec<(u64, Alert)>,
-    /// Empty while their news has to wait.
+    /// The validators whose stage changes may be reported. Empty while those alerts are held back, such as when the cluster is down.
     pub(super) validators: &'a [ValidatorSummary],
     pub(super) own_exits: BTreeSet<GroupKey>,
     /// The names of the nodes, in the operators' order. Empty while the node starts.
     pub(super) peer_names: &'a [String],
     pub(super) margin: Option<String>,
-    /// The last slot in which this node was in trouble itself. It has not seen what its peers did without it.
+    /// The last slot in which this node itself was unable to work. Up to that slot, it may not have seen what its peers did without it.
     pub(super) blind_until: Slot,
     /// Whether the node can do its duties.
     pub(super) is_working: bool,
 }
 
-/// A trouble that is there now.
+/// A current problem, and the rules for alerting about it.
 #[derive(Clone, Debug)]
 pub(super) struct Concern {
     pub(super) alert: Alert,
-    /// The title at its end. Empty if its end is no news.
+    /// The title of the alert sent when the problem is resolved. If empty, no such alert is sent.
     pub(super) ending: String,
     pub(super) debounce_s: u64,
-    /// The names of its causes, if it can have several. The alert is sent again for a new one.
+    /// The names of the problem's causes, if it can have several. A new cause triggers the alert again.
     pub(super) causes: BTreeSet<String>,
-    /// Whether it is about a peer that is online, but cannot sign. A new connection does not show that this has ended.
+    /// Whether the problem concerns a peer that is online but cannot sign. A new connection does not prove that such a problem is resolved.
     pub(super) is_of_running_peer: bool,
 }
 
@@ -104,7 +106,7 @@ impl Concern {
 }
 
 impl<'a> Situation<'a> {
-    /// That of a node which does not run yet, and has not connected to its peers.
+    /// Returns the situation of a node that is still starting and has not connected to its peers.
     pub(super) fn starting(has_beacon_node: bool) -> Situation<'a> {
         let waits = (!has_beacon_node).then(|| own_node(&in_general(Readiness::BeaconNodeDown).sentences()));
         Situation { concerns: waits.into_iter().collect(), ..Situation::default() }
@@ -124,7 +126,7 @@ impl<'a> Situation<'a> {
             .filter_map(|finding| concern(finding, &verdict, &sources))
             .collect();
         concerns.extend(long_starts(&verdict, &sources));
-        // Too few nodes are one trouble, whatever they cost.
+        // Having too few nodes is reported as one problem, regardless of which duties it costs.
         if verdict.margin.able >= verdict.margin.needed {
             concerns.extend(losses(facts, blind_until).map(lasting_loss));
         }
@@ -150,7 +152,7 @@ impl<'a> Situation<'a> {
             concerns,
             knows_earnings: sources.earnings.is_some(),
             events,
-            // Good news must not look like the end of a standstill.
+            // A positive validator alert must not look like the end of a cluster outage.
             validators: if verdict.state == ClusterState::Stopped { &[] } else { sources.validators },
             own_exits: sources.own_exits,
             peer_names: sources.peer_names,
@@ -161,7 +163,7 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Whether there is evidence that the trouble with this key has ended. `is_of_running_peer` is that of its [`Concern`].
+    /// Whether there is evidence that the problem with this key is resolved. `is_of_running_peer` comes from the problem's [`Concern`].
     pub(super) fn proves_end_of(&self, key: &str, is_of_running_peer: bool) -> bool {
         let Some((facts, verdict)) = &self.diagnosis else { return false };
         let subject = if key == START { Subject::NotReady } else { Subject::from(key.to_owned()) };
@@ -175,7 +177,7 @@ impl<'a> Situation<'a> {
     }
 }
 
-/// Peers and beacon nodes have chosen these texts.
+/// Sanitises the strings in `facts` that come from peers and beacon nodes.
 fn make_inert(facts: &mut Facts) {
     let operators = facts.nodes.iter_mut().map(|node| &mut node.operator);
     let of_changes = facts
@@ -201,7 +203,8 @@ fn epoch_s(spec: &Spec) -> u64 {
     spec.slots_per_epoch * spec.slot_duration_ms / 1_000
 }
 
-/// A start is no trouble unless it does not end. A standstill that was told lasts until the restarted nodes sign.
+/// Returns the problems for a startup, of this node or of its peers, that takes too long. A cluster outage that was already reported lasts
+/// until the restarted nodes sign.
 fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<Concern> {
     let debounce_s = START_EPOCHS * epoch_s(spec);
     let mut concerns = Vec::new();
@@ -224,7 +227,7 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
 fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Option<Concern> {
     let epoch_s = epoch_s(spec);
     let help = match finding.key {
-        // The standstill's own remedy says whom to call.
+        // The outage alert's own help text says whom to contact.
         Subject::Peer(_) | Subject::PeerSigning(_) if verdict.has(Subject::Standstill) => String::new(),
         // The titles of these say too little about their cost.
         Subject::Degradation(_)
@@ -277,13 +280,14 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Relayed | Subject::Relaying, _) => {
             with(&key, "The nodes have redundant connections again").after(2 * epoch_s)
         }
-        // A missed block and a lost fee are told as news. The whole network may get its blocks late, so only their cost is told.
+        // A missed block and a lost fee are reported as events. Blocks may arrive late across the whole network, so only their cost is
+        // reported.
         (Subject::Duties | Subject::Loss(DutyKind::Proposer) | Subject::Fees | Subject::LateHeads, _) => {
             return None;
         }
-        // `lasting_loss` tells a present loss as far as this node has seen it.
+        // `lasting_loss` reports an ongoing loss, as far as this node has seen it.
         (Subject::Loss(_), _) if finding.failed_slot.is_none() => return None,
-        // The news of that block has this remedy too.
+        // The alert for the missed block already includes this help text.
         (Subject::Building(_) | Subject::Publishing(_) | Subject::Unsigned(_), _)
             if is_of_missed_block(finding, facts) =>
         {
@@ -297,7 +301,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             | Subject::Bids,
             _,
         ) => with(&key, &format!("Resolved: {}", finding.title)),
-        // The trouble of the only beacon node is the node's, and is told once.
+        // A problem with the only beacon node is also this node's problem, so it is reported only once.
         (Subject::BeaconNode(_), _) if facts.beacon_nodes.len() == 1 => {
             with(OWN_NODE, "This node is working again")
         }
@@ -332,7 +336,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         // The accounts show the end of a stop up to three epochs late.
         (Subject::Rewards, _) => with(&key, "").after(4 * epoch_s),
         (Subject::Exit, _) => with(&key, "").after(epoch_s),
-        // Only the operator ends it, so its end is no news.
+        // Only the operator can resolve this, so the resolution is not reported.
         (Subject::Backup, _) => with(&key, "").after(3_600),
         (Subject::Permissions, _) => with(&key, "Other users can no longer read this node's secrets"),
         (Subject::ClientRestart, _) => with(&key, ""),
@@ -346,7 +350,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             | Subject::Unknown,
             _,
         ) => return None,
-        // Nothing can show that this is over, so its expiry is no news.
+        // Nothing can prove that this is resolved, so its expiry is not reported.
         (Subject::Risk(Risk::ForeignBlock), _) => with(&key, ""),
         (Subject::Risk(_), _) => with(&key, &format!("Resolved: {}", finding.title)),
         // Only `phalanx check` has these.
@@ -359,14 +363,16 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     })
 }
 
-/// The verdict would not do, because it hides the missed block while the cluster is down.
+/// Whether a block was missed in the slot of this failure. Uses the facts rather than the verdict, which hides missed blocks while the
+/// cluster is down.
 fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
     remembered(facts).iter().any(|other| {
         other.key == Subject::Loss(DutyKind::Proposer) && other.failed_slot == failure.failed_slot
     })
 }
 
-/// The causes and steps of all that has failed at the block of this slot. The last one has the command that ends them all.
+/// Returns the help text for a missed block: the cause and next step of each failure in that slot. The last failure's text has the command
+/// that clears them all.
 fn help_for_block(slot: Slot, facts: &Facts) -> Option<String> {
     let mut failures = remembered(facts);
     failures.retain(|finding| finding.failed_slot == Some(slot));
@@ -386,7 +392,7 @@ fn lasting_loss(loss: Loss) -> Concern {
     Concern::new(key.name(), level, &title, &help, &format!("{} are succeeding again", loss.rule.what))
 }
 
-/// One alert names all causes, and is sent again for a new one.
+/// Combines all findings about the Gloas fork into one alert, which is sent again for each new cause.
 fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
     let findings: Vec<&Finding> =
         verdict.problems.iter().filter(|problem| problem.key == Subject::Gloas).collect();
@@ -402,13 +408,15 @@ fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
     Some(Concern { causes: gap_names(facts), ..concern })
 }
 
-/// Mostly the operator's own answer ends it, so its end is no news.
+/// Builds the alert for a change that awaits this operator's approval. The operator's own decision usually resolves it, so the resolution
+/// is not reported.
 fn approval((change, task): (&Change, &Finding)) -> Concern {
     let help = format!("Suggested by {}. {}", change.author, task.step);
     Concern::new(&format!("change/{}", change.id), task.level, &task.title, &help, "").after(0)
 }
 
-/// The beacon node's rewards and this node's own view give the same key for a block, so it is told by whichever comes first.
+/// Builds the alert for a proposed or missed block. The beacon node's rewards and this node's own view produce the same key, so whichever
+/// comes first is reported.
 fn block(slot: u64, is_missed: bool, details: String) -> Alert {
     let (outcome, level) = if is_missed { ("missed", Level::Poor) } else { ("proposed", Level::Good) };
     let title = format!("Block {outcome} in slot {slot}");
@@ -470,7 +478,8 @@ fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
     summary.proposals.iter().map(alert).collect()
 }
 
-/// A missed block is told when it has a reason and no doubt is left. A proposed one waits for its reward, until the next epoch is over.
+/// Builds a block's alert from this node's own view. A missed block is reported once it has a reason and is no longer in doubt. For a
+/// proposed block, the alert waits for the reward until the next epoch is over.
 fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {
@@ -492,8 +501,8 @@ fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Opt
 }
 
 impl Situation<'_> {
-    /// Whether the validator's stage is worth a message. What the operator has paid or signed itself is not, and a slashing is told as
-    /// a trouble.
+    /// Whether the validator's stage deserves an alert. Stages caused by the operator's own deposit or exit do not, and a slashing is
+    /// reported as a problem instead.
     pub(super) fn is_noteworthy(&self, validator: &ValidatorSummary) -> bool {
         match validator.stage {
             Stage::Unknown | Stage::Queued | Stage::Activating | Stage::Slashed => false,
@@ -503,7 +512,7 @@ impl Situation<'_> {
     }
 }
 
-/// The news that these validators have reached the stage of the first.
+/// Builds the alert that these validators have reached a new stage. The stage is taken from the first validator.
 pub(super) fn new_stage(validators: &[&ValidatorSummary]) -> Option<Alert> {
     let first = validators.first()?;
     let subject = match (validators.len(), first.index) {

@@ -1,4 +1,4 @@
-//! The dashboard's charts, as pictures. They hold numbers and times only: the page names their lines.
+//! Renders the dashboard's charts as SVG. They contain only numbers and times, and the page supplies the legend.
 
 use diagnosis::history::{History, Steps};
 use duty::DutyKind;
@@ -6,7 +6,7 @@ use eth::Spec;
 use plotters::prelude::*;
 use serde::Deserialize;
 
-/// Red, green and blue of each line, readable on a light and on a dark page. There is one for each node of the largest cluster.
+/// The RGB colour of each series, readable on both light and dark pages. There is one for each node of the largest cluster.
 pub(super) const COLOURS: [(u8, u8, u8); 13] = [
     (59, 130, 214),
     (217, 130, 43),
@@ -23,20 +23,21 @@ pub(super) const COLOURS: [(u8, u8, u8); 13] = [
     (230, 150, 190),
 ];
 
-/// The steps differ in lightness, so that nobody has to tell colours apart. The second lies over the third, and so has 0.6.
+/// The opacity of the bars for each attestation step. They differ in lightness, so that nobody has to distinguish colours. The second is
+/// drawn over the third, for a combined opacity of 0.6.
 const STEP_OPACITIES: [f64; 3] = [1.0, 0.43, 0.3];
 
 const AXES: RGBColor = RGBColor(125, 135, 145);
 const HEIGHT: u32 = 150;
 
-/// Slots, each with a time in seconds.
+/// One chart series: pairs of a slot and a time in seconds.
 type Line = Vec<(u64, f64)>;
 
-/// The chart that the page asks for.
+/// The query parameters with which the page requests a chart.
 #[derive(Deserialize)]
 pub(super) struct Wanted {
     of: Subject,
-    /// In pixels, so that the labels have the same size on each screen.
+    /// The chart's width in pixels, so that the labels have the same size on every screen.
     width: u32,
     /// The reader's time zone, for the times on the axis.
     #[serde(default)]
@@ -48,7 +49,7 @@ pub(super) struct Wanted {
 enum Subject {
     /// When attestations were fetched, agreed on and published.
     Steps,
-    /// How long after the first one each node signed them.
+    /// How long after the first signer each node signed the attestations.
     Peers,
 }
 
@@ -69,7 +70,7 @@ impl Wanted {
         }
     }
 
-    /// The reader's time of day at this slot, which may have a fraction.
+    /// Formats a slot, which may be fractional, as a time of day in the viewer's time zone.
     fn time_of(&self, slot: f64, spec: &Spec) -> String {
         let unix = spec.genesis.genesis_time as f64 + slot * spec.slot_duration_ms as f64 / 1e3;
         let seconds =
@@ -77,7 +78,7 @@ impl Wanted {
         format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
     }
 
-    /// The lines as SVG.
+    /// Renders the series as an SVG chart.
     pub(super) fn draw(&self, lines: &[Line], spec: &Spec) -> Option<String> {
         let slots = lines.iter().flatten().map(|(slot, _)| *slot);
         let first = slots.clone().min().unwrap_or(0);

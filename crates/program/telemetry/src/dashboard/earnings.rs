@@ -1,5 +1,4 @@
-//! The earnings in the state of a node: the part of the history that the page shows, which grows neither with time nor with the
-//! validators.
+//! The part of the earnings history that the dashboard shows. Its size grows neither with time nor with the number of validators.
 
 use serde::Serialize;
 
@@ -7,12 +6,12 @@ use earnings::{
     Cause, Day, EpochEarnings, LastDay, Loss, Participation, Period, Proposal, Summary, by_cause, reason_text,
 };
 
-/// The days of the chart.
+/// The number of days in the earnings chart.
 const DAYS: usize = 30;
-/// The proposals and the losses that are listed.
+/// The number of proposals, and of losses, that the dashboard lists.
 const LISTED: usize = 6;
 
-/// The fields are those of [`Summary`].
+/// The earnings as the dashboard shows them. The fields correspond to those of [`Summary`].
 #[derive(Serialize)]
 pub(super) struct Earnings {
     since: Option<u64>,
@@ -27,7 +26,7 @@ pub(super) struct Earnings {
     last_day: LastDay,
     proposals: Vec<Proposal>,
     losses: Vec<ExplainedLoss>,
-    /// The latest losses by their causes.
+    /// The latest losses, grouped by cause.
     causes: Vec<Cause>,
     operators: Vec<Participation>,
 }
@@ -36,9 +35,9 @@ pub(super) struct Earnings {
 struct ExplainedLoss {
     #[serde(flatten)]
     loss: Loss,
-    /// The duties in words, as in `2 attestations`.
+    /// A description of the lost duties, such as `2 attestations`.
     what: String,
-    /// The reason in words.
+    /// A human-readable reason for the loss.
     why: &'static str,
 }
 

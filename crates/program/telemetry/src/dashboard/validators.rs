@@ -1,4 +1,4 @@
-//! The validators for the page: a summary, and one page of them at a time. Neither grows with their number.
+//! The dashboard's validator data: a summary, and a paginated list. Neither response grows with the number of validators.
 
 use std::collections::BTreeMap;
 
@@ -8,18 +8,18 @@ use earnings::{Totals, ValidatorEarnings};
 use eth::{Address, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
-/// The validators on one page.
+/// The number of validators per page.
 const PAGE: usize = 10;
-/// The addresses of each kind that the summary names.
+/// How many addresses of each kind the summary lists.
 const NAMED: usize = 3;
-/// The longest search: a public key with `0x`.
+/// The maximum length of a search string, which fits a public key with `0x`.
 const SEARCH_MAX: usize = 98;
 
 #[derive(Serialize)]
 pub(super) struct Stake {
-    /// The validators of the lock. The other fields are empty until a beacon node has answered.
+    /// The number of validators in the lock. The other fields are empty until a beacon node has responded.
     validators: usize,
-    /// How many are in each stage, in the order of a validator's life.
+    /// The number of validators in each stage, in lifecycle order.
     stages: BTreeMap<Stage, usize>,
     /// The first activation or exit that is coming up.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,7 +33,7 @@ pub(super) struct Stake {
 #[derive(Serialize)]
 struct Addresses {
     distinct: usize,
-    /// The most used ones, each with the number of its validators. `None` stands for those that have no address.
+    /// The most used addresses, each with its number of validators. `None` stands for validators without an address.
     most_used: Vec<(Option<String>, usize)>,
 }
 
@@ -73,16 +73,16 @@ fn counted<T: Ord>(items: impl Iterator<Item = T>) -> BTreeMap<T, usize> {
     counts
 }
 
-/// The validators that the page asks for.
+/// The query parameters with which the dashboard requests a page of validators.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Wanted {
-    /// The beginning of an index, or a part of a key or an address.
+    /// The search string: a prefix of an index, or part of a key or an address.
     search: String,
     stage: Option<Stage>,
     sort: Column,
     descending: bool,
-    /// From 0. A page past the end gives the last one.
+    /// The zero-based page number. A page past the end returns the last one.
     page: usize,
 }
 
@@ -94,13 +94,13 @@ enum Column {
     Stage,
     Balance,
     Earned,
-    /// Earned against possible.
+    /// Reward efficiency: the earned rewards as a percentage of the possible rewards.
     Share,
 }
 
 #[derive(Serialize)]
 pub(super) struct Page {
-    /// How many validators the search has found.
+    /// The number of validators that match the search.
     found: usize,
     page: usize,
     page_size: usize,
@@ -119,15 +119,15 @@ struct Row {
     credentials: CredentialKind,
     consolidates_into: Option<ValidatorIndex>,
     fee_recipient: String,
-    /// Its earnings of the last 30 days, if any are known.
+    /// The validator's earnings over the last 30 days, if known.
     month: Option<Totals>,
 }
 
 impl Wanted {
-    /// `earnings` are sorted by index.
+    /// Returns the requested page of validators. `earnings` must be sorted by validator index.
     ///
     /// # Errors
-    /// The search is too long.
+    /// The search string is too long.
     pub(super) fn page(
         &self,
         validators: &[ValidatorSummary],

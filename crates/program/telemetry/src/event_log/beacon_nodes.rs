@@ -1,4 +1,5 @@
-//! Logs each change of a beacon node's condition, of a split and of the cluster's exposure in one line.
+//! Logs one line for each change in a beacon node's condition, in whether the beacon nodes agree on the chain, and in the cluster's
+//! exposure to a bug in a single client.
 
 use std::time::Duration;
 
@@ -8,10 +9,10 @@ use duty::beacon_nodes::{Condition, EndpointDetail, Exposure, Harm, Overview, Si
 use parking_lot::Mutex;
 use qbft::PeerIndex;
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "telemetry::notices::beacon_nodes";
 
-/// The most characters of a client's name, which the beacon node chooses.
+/// The maximum length of a logged client name, which is untrusted text from the beacon node.
 const CLIENT_CHARACTERS: usize = 32;
 
 /// Logs the first contact with a beacon node. `url` has no credentials. `client` is a name, or a version string that begins with one.
@@ -21,8 +22,8 @@ pub fn log_beacon_node_connected(url: &str, client: Option<&str>, synced: bool) 
     tracing::info!(target: LOG_TARGET, topic = "beacon", %url, client, synced, "Connected to beacon node");
 }
 
-/// Logs the new condition of one of this node's beacon nodes. `problem` is its latest failed request, with the remedy for that.
-/// `lasted` is the length of a trouble that has ended.
+/// Logs the new condition of one of this node's beacon nodes. `problem` describes its latest failed request and how to fix it. If the
+/// beacon node has recovered, `lasted` is how long it was unhealthy.
 pub fn log_beacon_node(
     endpoint: &str,
     condition: Condition,
@@ -50,7 +51,7 @@ pub fn log_beacon_node(
     );
 }
 
-/// Reminds of a beacon node that has not been healthy for so long.
+/// Logs a reminder that a beacon node has been unhealthy for the duration `lasted`.
 pub fn log_lasting_problem(endpoint: &str, condition: Condition, lasted: Duration) {
     let words = beacon_nodes::condition(condition);
     let text = beacon_nodes::next_step(condition).map(|step| step.to_string());

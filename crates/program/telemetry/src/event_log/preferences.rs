@@ -1,10 +1,11 @@
-//! Names the first cause of a block that is lost under Gloas. A beacon node learns the fee recipient from the proposer preferences, so
-//! without them its block pays another address although no setting is wrong.
+//! Identifies missing proposer preferences as the root cause of a missed block under Gloas. A beacon node learns the fee recipient from
+//! these preferences, so without them its block pays another address even though no setting is wrong.
 
 use duty::{Duty, DutyKind, EngineEvent, Reason};
 use eth::Slot;
 
-/// Replaces a wrong fee recipient as the reason for a block whose slot `lacks_preferences`.
+/// Changes the reason for a missed block from a wrong fee recipient to missing proposer preferences, if `lacks_preferences` is true for its
+/// slot.
 pub fn without_preferences(mut event: EngineEvent, lacks_preferences: impl Fn(Slot) -> bool) -> EngineEvent {
     let cause = |duty: Duty, reason: Reason| {
         let is_of_block = matches!(duty.kind, DutyKind::Proposer | DutyKind::Payload);

@@ -8,13 +8,14 @@ use eth::{Slot, Spec, ValidatorIndex};
 
 use crate::metrics::delay_ms;
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "telemetry::notices::published";
 
-/// An INFO line resets the suppression of repeated warnings in its topic, so the frequent attestation lines have a topic of their own.
+/// The log topic of published attestations. These frequent lines have their own topic, because an INFO line resets the suppression of
+/// repeated warnings in its topic.
 const TOPIC: &str = "duty";
 
-/// Collects the results of single validators into the lines that operators watch for.
+/// Collects per-validator results into the log lines for published attestations and blocks.
 #[derive(Debug)]
 pub struct PublishedLog {
     threshold: usize,
@@ -26,15 +27,15 @@ pub struct PublishedLog {
 struct Attestations {
     expected: usize,
     published: usize,
-    /// The operators that signed at least one of them.
+    /// The operators that signed at least one of the slot's attestations.
     operators: BTreeSet<u8>,
-    /// How long after its due time the latest one was published.
+    /// How long after its due time the slot's latest attestation was published.
     delay_ms: u64,
     is_logged: bool,
 }
 
 impl PublishedLog {
-    /// `threshold` is the number of partial signatures in a full one.
+    /// Creates an empty log. `threshold` is the number of partial signatures needed for a full signature.
     pub fn new(threshold: usize) -> PublishedLog {
         PublishedLog { threshold, slots: BTreeMap::new() }
     }
@@ -118,7 +119,7 @@ fn operators(report: &DutyReport) -> impl Iterator<Item = u8> {
     report.participants.iter().map(|share| share.number() - 1)
 }
 
-/// The same text as in the other lines that have this field.
+/// Formats a list of operators in the same way as the other log lines with this field.
 fn list(operators: impl Iterator<Item = u8>) -> String {
     format!("{:?}", Vec::from_iter(operators))
 }

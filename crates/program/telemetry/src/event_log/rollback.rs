@@ -3,7 +3,7 @@
 use duty::{DoppelgangerEnd, DuplicateStatus, EngineEvent, InstanceId, TrustReason, Watermark};
 use qbft::PeerIndex;
 
-/// Log filters and the JSON log know this module by this name.
+/// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "telemetry::notices::rollback";
 
 pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) {
@@ -67,7 +67,8 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
     }
 }
 
-/// After a restore an old ledger is expected, and the doppelganger check is about other key shares, not about whole keys.
+/// Logs an event of a restored node, which needs different wording. An outdated ledger is expected after a restore, and the doppelganger
+/// check then looks for other key shares rather than whole keys.
 pub(super) fn log_after_restore(event: &EngineEvent) {
     match event {
         EngineEvent::LedgerBehind { validators, seen, .. } => tracing::info!(
@@ -139,7 +140,7 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
     }
 }
 
-/// Names a run of a node by its nonce and start.
+/// Describes one run of a node by its nonce and start time.
 fn since(instance: InstanceId) -> String {
     let InstanceId { began, nonce } = instance;
     let name = const_hex::encode(&nonce[..4]);

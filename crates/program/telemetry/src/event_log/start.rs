@@ -1,9 +1,10 @@
-//! Keeps the blame off others for duties that began before the node did. It has not seen what they did then.
+//! Avoids blaming others for duties that started before this node did, because it could not see what they did then.
 
 use duty::{Duty, DutyKind, EngineEvent, Reason, Time};
 use eth::{Slot, Spec};
 
-/// Reasons that only say that something did not arrive here. Refusals and failures of this node stay what they are.
+/// The reasons for a missed duty that only mean that something never reached this node. They may be replaced, unlike this node's own
+/// rejections and failures.
 const UNSEEN: [Reason; 14] = [
     Reason::DutiesUnknown,
     Reason::BeaconNodeSilent,
@@ -21,7 +22,8 @@ const UNSEEN: [Reason; 14] = [
     Reason::PublicationUnseen,
 ];
 
-/// The notice as a node that started at this time can vouch for it.
+/// Adjusts an event whose duty started before the node did, at `started`. Anything that did not arrive is attributed to the late start, and
+/// no peer is reported as absent.
 pub fn since_start(mut event: EngineEvent, started: Time, spec: &Spec) -> EngineEvent {
     let cause = |reason: Reason| if UNSEEN.contains(&reason) { Reason::StartedLate } else { reason };
     match &mut event {
@@ -38,7 +40,7 @@ pub fn since_start(mut event: EngineEvent, started: Time, spec: &Spec) -> Engine
     event
 }
 
-/// Names the switch as the reason of what did not arrive in the first slot of new key shares, when all nodes have just started.
+/// Attributes anything that did not arrive in the first slot of new key shares to the key rotation, because all nodes have just restarted.
 pub fn at_switch(mut event: EngineEvent, first_slot: Option<Slot>) -> EngineEvent {
     let cause = |reason: Reason| {
         if UNSEEN.contains(&reason) || reason == Reason::StartedLate { Reason::Switch } else { reason }
@@ -56,7 +58,7 @@ pub fn at_switch(mut event: EngineEvent, first_slot: Option<Slot>) -> EngineEven
 }
 
 fn began_before(duty: Duty, started: Time, spec: &Spec) -> bool {
-    // Validator clients ask for these selections when the epoch begins.
+    // Validator clients request these selections at the start of the epoch.
     let is_of_epoch = duty.kind == DutyKind::PrepareAggregator;
     let slot = if is_of_epoch { spec.first_slot(spec.epoch_of(duty.slot)) } else { duty.slot };
     spec.slot_start_ns(slot) < started.0

@@ -1,11 +1,11 @@
-//! The file of `--log-output-path`. It follows its name when it is rotated, with a signal or without one.
+//! The log file for `--log-output-path`. It is reopened after log rotation, whether or not the process gets a signal.
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// Appends each line to the file that has the name at that moment. Appending also leaves no hole in a file that was truncated.
+/// Appends each line to whichever file is currently at the log path. Append mode also avoids a hole in a file that was truncated.
 pub(super) struct LogFile {
     path: PathBuf,
     file: File,
@@ -24,7 +24,7 @@ impl LogFile {
 
 impl Write for LogFile {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        // If only the rotating program may create the next file, the former one takes the lines until then.
+        // If only the log rotation tool can create the new file, keep writing to the old one until it does.
         if !self.has_its_name()
             && let Ok(next) = LogFile::open(&self.path)
         {

@@ -1,4 +1,4 @@
-//! Writes log lines on a thread of its own. A reader that stalls, or a disk that hangs, costs lines and delays nothing else.
+//! Writes log lines on a dedicated thread. A stalled reader or a hung disk causes dropped lines, but blocks nothing else.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use prometheus_client::metrics::counter::Counter;
 
-/// Bytes of lines that may wait. The thread may hold the same amount again while it writes.
+/// The maximum total size of the queued log lines. The writer thread may hold the same amount again while it writes.
 const WAITING_BYTES: usize = 1 << 20;
 
 /// The queue of lines for one destination. Each `write` is one line, and never waits for the destination.
 pub(super) struct Output {
     queue: Mutex<Queue>,
-    /// Signals new lines to the thread.
+    /// Wakes the writer thread when new lines are queued.
     filled: Condvar,
     /// Signals that the thread has written all lines.
     drained: Condvar,
@@ -24,14 +24,14 @@ pub(super) struct Output {
 struct Queue {
     lines: Vec<Vec<u8>>,
     bytes: usize,
-    /// Lines that found no room since the thread last took some.
+    /// The number of lines dropped because the queue was full, since the writer thread last emptied it.
     refused: u64,
-    /// Whether any line waits or is being written.
+    /// Whether any line is queued or being written.
     is_busy: bool,
 }
 
 impl Output {
-    /// Starts the thread. `report` is called with the number of lost lines as soon as the destination takes lines again.
+    /// Starts the writer thread. `report` is called with the number of dropped lines as soon as the destination accepts lines again.
     pub(super) fn start(
         destination: impl Write + Send + 'static,
         dropped: Counter,
@@ -55,7 +55,7 @@ impl Output {
         self.push(self.lock(), line);
     }
 
-    /// Waits until all lines are written, but no longer than this.
+    /// Waits until all lines are written, or until `timeout` expires.
     pub(super) fn drain(&self, timeout: Duration) {
         self.drained.wait_while_for(&mut self.lock(), |queue| queue.is_busy, timeout);
     }
@@ -87,7 +87,7 @@ impl Output {
         }
     }
 
-    /// Waits for lines, and takes all that there are.
+    /// Blocks until lines are queued, then takes all of them.
     fn take(&self) -> Queue {
         let mut queue = self.lock();
         while queue.lines.is_empty() {

@@ -1,4 +1,4 @@
-//! Suppresses repeated lines: a lasting problem must not hide other lines or fill the disk.
+//! Suppresses repeated log lines, so that a persistent problem does not hide other lines or fill the disk.
 
 use std::collections::HashMap;
 use std::fmt::{self, Write as _};
@@ -14,28 +14,28 @@ use tracing_subscriber::layer::{Context, Filter};
 
 use super::Topic;
 
-/// The pause before a lasting line is written again. It doubles each time.
+/// The initial delay before a repeated line is logged again. It doubles each time.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(600);
 const MAX_BACKOFF: Duration = Duration::from_secs(6 * 3600);
 
-/// How many lines are remembered.
+/// The maximum number of distinct log lines tracked for repeats.
 const MAX_LINES: usize = 1_024;
 
-/// Fields whose numbers make a line new. In other fields numbers are ignored.
+/// Log fields whose numeric values make a line distinct. Numbers in other fields are ignored when detecting repeats.
 const IDENTIFYING_FIELDS: [&str; 2] = ["index", "validator"];
 
-/// Fields that say for which of the recurring duties a line is written. One cause spoils many of them, so they make a line new only if it
-/// is about a block.
+/// Log fields that identify which occurrence of a recurring duty a line is about. One cause can fail many duties, so these fields make a
+/// line distinct only if it is about a block.
 const OCCASIONS: [&str; 4] = ["duty", "slot", "epoch", "key"];
 
-/// The topic in which a line with a slot is about that slot's block.
+/// The log topic in which a line with a `slot` field is about that slot's block.
 const TRACKER: &str = "tracker";
 
-/// The lowest port that clients use for outgoing connections. Such ports differ with each connection.
+/// The start of the ephemeral port range. These ports differ for each connection, so they do not make a line distinct.
 const CALLERS_PORTS: u16 = 32_768;
 
-/// Passes warnings and errors that are new. An information line of the same topic resets its lines, since the problem
-/// may be over; lines about duties stay suppressed.
+/// A log filter that drops repeated warnings and errors. An INFO line resets the suppression in its topic, since the problem may be over.
+/// Lines about duties stay suppressed.
 #[derive(Debug, Default)]
 pub(super) struct Repeats(Mutex<HashMap<(Identifier, String), Written>>);
 
@@ -99,7 +99,7 @@ impl<S: Subscriber> Filter<S> for Repeats {
     }
 }
 
-/// The text of a line without numbers that differ each time, like durations and attempts.
+/// A log line's text for detecting repeats, without the numbers that differ each time, such as durations and attempt counts.
 #[derive(Default)]
 struct Words {
     text: String,

@@ -5,21 +5,23 @@ use std::io::{self, Write};
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-/// The hex digits of a root. An address has fewer and stays whole, because operators have to compare all of it.
+/// The number of hex digits in a root, and the minimum length that is shortened. An address has fewer and stays whole, because operators
+/// have to compare all of it.
 const LONG_DIGITS: usize = 64;
 
 const LEADING_DIGITS: usize = 8;
 const TRAILING_DIGITS: usize = 4;
 const PEER_ID_CHARACTERS: usize = 6;
 
-/// Wraps the destination of the text format.
+/// Wraps the writer for the text log format, and shortens the keys and roots in INFO lines.
 pub(super) struct ShortKeys<M>(pub(super) M);
 
-/// Takes one line, which the formatter writes in a single call.
+/// A writer for one log line, which the formatter writes in a single call.
 pub(super) struct Line<W> {
     destination: W,
     shortens: bool,
-    /// Whether the line names a peer, so that the peer ID in its address adds nothing. A relay's address has to stay whole for pasting.
+    /// Whether the line already names a peer, which makes the peer ID in its address redundant. A relay's address has to stay whole for
+    /// pasting.
     names_peer: bool,
 }
 

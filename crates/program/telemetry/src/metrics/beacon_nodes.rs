@@ -1,4 +1,4 @@
-//! Metrics of the engine's review of the beacon nodes. A beacon node is named by its position among the configured ones, from 0.
+//! Metrics for the engine's assessment of the beacon nodes. Each beacon node is labelled with its zero-based position in the configuration.
 
 use std::sync::atomic::AtomicU64;
 
@@ -99,7 +99,7 @@ impl BeaconNodeMetrics {
     }
 }
 
-/// Only known clients have a label of their own, so that a peer cannot invent series.
+/// Returns the metric label for a client. Only known clients get their own label, so that a peer cannot create arbitrary series.
 fn label_of(layer: Layer, client: Option<ClientCode>) -> String {
     match client {
         Some(client) if ClientCode::known(layer).contains(&client) => client.to_string().to_lowercase(),

@@ -1,4 +1,4 @@
-//! Metrics of the blocks that a beacon node hears of, under Charon's names.
+//! Metrics for the blocks that a beacon node receives, under Charon's names.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ struct Address {
 
 type ByAddress = Family<Address, Histogram, fn() -> Histogram>;
 
-/// Delays of blocks, and the depth of reorganisations.
+/// Metrics for block delays and reorg depths.
 #[derive(Clone)]
 pub struct BlockMetrics {
     seen: ByAddress,
@@ -30,7 +30,7 @@ fn depth_histogram() -> Histogram {
 }
 
 impl BlockMetrics {
-    /// Adds them to the metrics.
+    /// Creates and registers the block metrics.
     pub fn register(registry: &mut Registry) -> BlockMetrics {
         let metrics = BlockMetrics {
             seen: Family::new_with_constructor(slot_histogram),
@@ -49,22 +49,22 @@ impl BlockMetrics {
         metrics
     }
 
-    /// Counts how long after the start of its slot the beacon node heard of a block.
+    /// Records how long after the start of its slot the beacon node first saw a block.
     pub fn seen(&self, addr: &str, delay: Duration) {
         observe(&self.seen, addr, delay.as_secs_f64());
     }
 
-    /// Counts how long after the start of its slot the beacon node had imported a block.
+    /// Records how long after the start of its slot the beacon node imported a block.
     pub fn imported(&self, addr: &str, delay: Duration) {
         observe(&self.imported, addr, delay.as_secs_f64());
     }
 
-    /// Counts how long the beacon node took from hearing of a block to making it the head.
+    /// Records how long the beacon node took from first seeing a block to making it the head.
     pub fn processed(&self, addr: &str, took: Duration) {
         observe(&self.processed, addr, took.as_secs_f64());
     }
 
-    /// Counts the blocks that a reorganisation removed.
+    /// Records the depth of a reorg.
     pub fn reorganised(&self, addr: &str, depth: u64) {
         observe(&self.reorganised, addr, depth as f64);
     }

@@ -13,11 +13,12 @@ use qbft::{PeerIndex, Round};
 
 use super::{OfDuty, OfPeer, delay_s, of, short_histogram};
 
-/// Both protocols run this algorithm with this timer, so a series continues when the cluster changes its protocol.
+/// The `protocol` label of the consensus metrics. Both protocols run this algorithm with the same timer, so a series continues when the
+/// cluster changes its protocol.
 const PROTOCOL: &str = "/charon/consensus/qbft/2.0.0";
 const TIMER: &str = "eager_dlinear";
 
-/// The index that stands for the leader of a round which has none.
+/// The leader index reported for a round without a leader.
 const NO_LEADER: i64 = -1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -67,12 +68,12 @@ pub(super) struct ConsensusMetrics {
     is_fast: Gauge,
     is_old: Family<OfNode, Gauge>,
     needs_full_blocks: Family<OfNode, Gauge>,
-    /// Not registered: the rounds of the latest decision, or 1 if its later rounds cost no time.
+    /// The number of rounds in the latest decision, or 1 if its later rounds took no extra time. This gauge is not registered.
     costly_rounds: Family<OfDuty, Gauge>,
 }
 
 impl ConsensusMetrics {
-    /// Adds them to the metrics.
+    /// Creates and registers the consensus metrics.
     pub(super) fn register(registry: &mut Registry, peers: Vec<String>) -> ConsensusMetrics {
         let metrics = ConsensusMetrics {
             peers,
@@ -183,13 +184,14 @@ impl ConsensusMetrics {
         }
     }
 
-    /// The rounds of the latest decision of that kind. Rounds that were skipped within the time of the first do not count.
+    /// Returns the number of rounds in the latest decision for this kind of duty. Rounds that were skipped before the first round's timeout
+    /// do not count.
     pub(super) fn costly_rounds(&self, kind: DutyKind) -> i64 {
         self.costly_rounds.get(&OfDuty { duty: kind.name() }).map_or(0, |rounds| rounds.get())
     }
 }
 
-/// How long round 1 lasts by the timer.
+/// Returns the timeout of round 1 for this kind of duty, in seconds.
 fn first_round_s(kind: DutyKind) -> f64 {
     if kind == DutyKind::Proposer { 1.5 } else { 1.0 }
 }
@@ -208,7 +210,7 @@ mod tests {
 
     const VOTE: Duty = Duty { slot: Slot(0), kind: DutyKind::Attester };
 
-    /// The metrics after these notices, which come so long after the attestations were due, and their lines.
+    /// Feeds in these events `delay_ms` after the attestations were due, and returns the metrics and their text lines.
     fn after(events: &[EngineEvent], delay_ms: i64) -> (ConsensusMetrics, Vec<String>) {
         let genesis = Genesis {
             genesis_time: 0,

@@ -9,7 +9,7 @@ use net::{Host, PeerReading};
 
 use super::{Metrics, OfDuty};
 
-/// The state of the node at one moment. Counts and sums are totals since the start.
+/// A snapshot of the node's state for the health checks. Counts and sums are totals since the node started.
 #[derive(Clone, Default)]
 pub(crate) struct Readings {
     pub(crate) quorum: usize,
@@ -17,12 +17,12 @@ pub(crate) struct Readings {
     pub(crate) is_syncing: bool,
     /// The other nodes, in the operators' order.
     pub(crate) peers: Vec<PeerReading>,
-    /// The seconds and the number of requests to beacon nodes, by kind of request.
+    /// The total duration in seconds and the number of beacon node requests, by request kind.
     pub(crate) requests: BTreeMap<&'static str, (f64, u64)>,
     pub(crate) uses_fallback: bool,
     pub(crate) has_pending_validators: bool,
     pub(crate) registration_errors: u64,
-    /// The rounds of the latest decision on a block or on an attestation, whichever took more. Rounds that cost no time do not count.
+    /// The number of rounds in the latest block or attestation decision, whichever is higher. Rounds that took no extra time do not count.
     pub(crate) rounds: i64,
     /// Whether the beacon node built the latest fetched block itself.
     pub(crate) is_block_local: bool,
@@ -34,7 +34,7 @@ pub(crate) struct Readings {
 }
 
 impl Metrics {
-    /// The current readings. Reading creates no series.
+    /// Returns the current readings, without creating any metric series.
     pub(crate) fn read(
         &self,
         ready: Readiness,

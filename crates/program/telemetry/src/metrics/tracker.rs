@@ -1,5 +1,5 @@
-//! Metrics of finished duties and of the peers that took part. They are updated when a duty is over, so a peer whose
-//! signature came just after the threshold counts as a participant.
+//! Metrics for finished duties and the peers that took part. They are updated when a duty is over, so a peer whose signature arrived just
+//! after the threshold counts as a participant.
 
 use duty::{DutyKind, Reason, Tally};
 use prometheus_client::metrics::counter::Counter;
@@ -22,7 +22,7 @@ pub(super) const KINDS: [DutyKind; 10] = [
     DutyKind::Payload,
 ];
 
-/// The tracker's metrics.
+/// Metrics for the outcomes of duties and each peer's participation in them.
 #[derive(Clone)]
 pub(super) struct Tracker {
     /// The peers' names, in the lock's order.
@@ -39,8 +39,8 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    /// All counters start at 0. If a counter appeared only with its first failure, an alert on its increase would
-    /// miss that failure.
+    /// Creates the metrics with all counters at 0. If a counter appeared only with its first failure, an alert on its increase would miss
+    /// that failure.
     pub(super) fn new(peers: Vec<String>) -> Tracker {
         let tracker = Tracker {
             peers,

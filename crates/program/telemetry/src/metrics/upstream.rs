@@ -39,7 +39,7 @@ struct ExecutionVersion {
     version: String,
 }
 
-/// What beacon nodes report.
+/// Metrics for what the beacon nodes report about themselves, the chain and the validators.
 #[derive(Clone)]
 pub struct UpstreamMetrics {
     peers: Gauge,
@@ -126,14 +126,14 @@ impl UpstreamMetrics {
         self.version.get_or_create(&Version { version, beacon_id: "0".to_owned() }).set(1);
     }
 
-    /// Counts a new head of a beacon node, and how long after the start of its slot it came.
+    /// Records a beacon node's new head, and how long after the start of its slot it arrived.
     pub fn head(&self, addr: &str, slot: Slot, delay: Duration) {
         let address = Address { addr: addr.to_owned() };
         self.head_slot.get_or_create(&address).set(i64::try_from(slot.0).unwrap_or(i64::MAX));
         self.head_delay.get_or_create(&address).observe(delay.as_secs_f64());
     }
 
-    /// Counts a head that the node follows, and whether it came late. A late beacon node beside a prompt one costs no vote.
+    /// Counts a head that the node follows, and whether it was late. A slow beacon node costs no attestation if another one is on time.
     pub fn followed_head(&self, delay: Duration) {
         self.heads.inc();
         self.late_heads.inc_by(u64::from(delay > Duration::from_secs(4)));
@@ -159,7 +159,7 @@ impl UpstreamMetrics {
         self.left_out.get_or_create(&OfDuty { duty: kind.name() }).inc_by(signatures as u64);
     }
 
-    /// Counts the check of a block's fees.
+    /// Counts the outcome of checking a block's fee payment.
     pub fn block_fee(&self, outcome: FeeOutcome) {
         self.block_fees.get_or_create(&Outcome { outcome: outcome.name() }).inc();
     }

@@ -1,5 +1,5 @@
-//! The series of each validator, under Charon's names. Their labels are written at a scrape, since they would take more memory than the
-//! validators themselves.
+//! The per-validator metric series, under Charon's names. Their labels are generated at scrape time, because storing them would take more
+//! memory than the validators themselves.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
-/// The validators that the series show. Clones share them.
+/// The validators for which per-validator series are exported. Clones share the same list.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ValidatorSeries(Arc<Mutex<Arc<Vec<Validator>>>>);
 
@@ -73,7 +73,7 @@ impl EncodeMetric for Gauges {
     }
 }
 
-/// A key as Charon shortens it: `b82_97f`.
+/// Abbreviates a key the way Charon does: `b82_97f`.
 pub(super) fn short(key: &str) -> String {
     let digits = key.trim_start_matches("0x");
     format!("{}_{}", &digits[..3], &digits[digits.len() - 4..digits.len() - 1])

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 
-/// Tells the second process where to panic.
+/// The environment variable that selects where the child process panics.
 const CASE: &str = "PANIC_CASE";
 
 fn mistake<T>() -> T {

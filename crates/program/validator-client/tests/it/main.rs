@@ -63,7 +63,7 @@ struct ForgetfulSigner {
     forgotten: GroupKey,
     /// Whether it fails the next order as a whole.
     is_away: Arc<AtomicBool>,
-    /// Whether an order never ends, as if the request for the forgotten validator got no answer.
+    /// Whether a signing order hangs forever, as if the request for the forgotten validator got no response.
     hangs: Arc<AtomicBool>,
 }
 
@@ -247,7 +247,7 @@ async fn the_next_slots_selection_proofs_wait_for_the_block_and_the_votes() {
     work.abort();
 }
 
-/// Indices tell the attesters apart, so that one key can stand for more of them than a request holds.
+/// Attesters are distinguished by index, so one key can stand for more attesters than fit in a request.
 #[tokio::test]
 async fn the_selection_proofs_of_many_attesters_are_all_requested() {
     let world = World::new(false);

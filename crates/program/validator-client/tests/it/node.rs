@@ -58,11 +58,11 @@ pub(crate) struct Seen {
     pub(crate) is_undecided: bool,
     /// How many attestations it has published.
     published: usize,
-    /// The slots of the attesters' selection proofs that it was asked to complete.
+    /// The slots of the attester selection proofs that the mock node received for combining.
     pub(crate) selections: Vec<Slot>,
-    /// The committees whose aggregates it was asked for.
+    /// The committees whose aggregates the client requested.
     pub(crate) aggregated: Vec<CommitteeIndex>,
-    /// The slots for which it was asked to complete selection proofs of the sync committee.
+    /// The slots of the sync committee selection proofs that the mock node received for combining.
     pub(crate) sync_selections: Vec<Slot>,
     /// Whether too few peers have sent their selection proofs.
     pub(crate) lacks_sync_selections: bool,
@@ -71,15 +71,15 @@ pub(crate) struct Seen {
     /// The blocks that sync committee messages name.
     pub(crate) sync_blocks: Vec<Root>,
     pub(crate) contributions: usize,
-    /// The head that it names when it is asked, and whether that is optimistic.
+    /// The head that the mock node returns. `is_optimistic` sets whether that head is optimistic.
     pub(crate) head: Root,
     pub(crate) is_optimistic: bool,
     pub(crate) head_queries: usize,
     /// The head that the cluster's sync committee members sign in place of the local one.
     pub(crate) cluster_head: Option<Root>,
-    /// The slots and local heads for which it was asked for that head.
+    /// The slot and local head of each request for the head that the sync committee members sign.
     pub(crate) local_heads: Vec<(Slot, Root)>,
-    /// The blocks for which it was asked for contributions.
+    /// The blocks for which the client requested contributions.
     pub(crate) contributed_blocks: Vec<Root>,
     pub(crate) reveals: Vec<Slot>,
     pub(crate) blocks: Vec<ValidatorIndex>,

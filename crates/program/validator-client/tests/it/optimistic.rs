@@ -26,7 +26,7 @@ impl World {
         self.client.saw(Head { slot: SLOT, block: BLOCK, is_optimistic, ..Head::default() });
     }
 
-    /// Goes to that twelfth of the slot, and waits until the client has asked for the head again.
+    /// Sets the clock to `twelfths` twelfths into the slot, and waits until the client has requested the head again.
     async fn wait_for_request_at(&self, twelfths: i64) {
         let before = self.node.seen().head_queries;
         self.clock.set(9 * SLOT_NS + SLOT_NS / 12 * twelfths);

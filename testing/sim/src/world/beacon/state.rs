@@ -14,7 +14,7 @@ pub const FEE_RECIPIENT: Address = Address([0xfe; 20]);
 /// The state of a beacon node.
 #[derive(Clone, Debug)]
 pub struct Beacon {
-    /// Whether it answers.
+    /// Whether the beacon node responds.
     pub is_up: bool,
     /// Whether it takes requests and never responds.
     pub is_hung: bool,
@@ -36,9 +36,9 @@ pub struct Beacon {
     pub announces_phantoms: bool,
     /// Whether its client accepts the chain's invalid fork.
     pub is_misled: bool,
-    /// How long it takes to answer.
+    /// How long the beacon node takes to respond.
     pub delay_ms: i64,
-    /// Whether it answers each request for a block with an error.
+    /// Whether the beacon node fails every request for a block.
     pub builds_nothing: bool,
     /// How much longer it takes to build a block.
     pub build_ms: i64,
@@ -96,7 +96,7 @@ pub enum Builds {
     EmptyPayload,
     /// From Gloas on an own payload that leaves out the parent's payload, which this beacon node lacks.
     WithoutParentsPayload,
-    /// From Gloas on a builder's bid of so many Gwei, whatever it was asked for.
+    /// From Gloas on, a builder's bid of this many Gwei, regardless of what was requested.
     Bid(u64),
     /// From Gloas on a bid that only promises so many Gwei. The builder with this number has signed it.
     Promise(u8, u64),
@@ -171,7 +171,7 @@ impl Beacon {
         self.unverified == Some(self.head)
     }
 
-    /// Whether it gives attestation data and blocks. Otherwise it answers 503, as the Beacon API says.
+    /// Whether the beacon node serves attestation data and blocks. Otherwise it responds with 503, as the Beacon API specifies.
     pub(in crate::world) fn serves_duties(&self) -> bool {
         !self.is_syncing && (!self.is_optimistic() || self.responds_while_optimistic)
     }

@@ -2,10 +2,10 @@
 
 use duty::{Fetch, Output, Publication};
 
-/// After this time the client of beacon nodes repeats a request that has no answer, and after twice as long one for a block.
+/// The time after which the beacon node client retries a request that got no response. For a block, it waits twice as long.
 const OVERDUE_MS: i64 = 2_000;
 
-/// A late answer comes so much later, and so before its request is repeated.
+/// The extra delay of a late response. It still arrives before its request is retried.
 const LATE_MS: i64 = 1_500;
 
 /// Declares each request with the outputs that make it. The `match` is exhaustive, so a new output has to be named here.
@@ -81,17 +81,17 @@ requests! {
 /// What goes wrong with one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransientFault {
-    /// The request is lost, and its repetition is answered.
+    /// The request is lost, but its retry gets a response.
     NoResponse,
-    /// The answer is late.
+    /// The response is late.
     Late,
-    /// The beacon node answers with an error.
+    /// The beacon node responds with an error.
     Refused,
     /// The connection breaks after a while.
     CutOff,
-    /// The answer is a success without content. A query fails, and a publication seems accepted although it reaches nobody.
+    /// The response is a success with an empty body. A query fails, and a publication seems accepted although it reaches nobody.
     Empty,
-    /// The beacon node answers as it would have before its latest block. It refuses a publication, which may name that block.
+    /// The beacon node responds as it would have before its latest block. It rejects a publication, which may refer to that block.
     OneSlotOld,
 }
 

@@ -14,7 +14,7 @@ use crate::load::Load;
 use crate::report::Report;
 use devnet::Error;
 
-/// The pause between two checks of a condition.
+/// The interval between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Slots in a row that may be too slow to count.
@@ -69,7 +69,7 @@ fn missing(cluster: &Cluster, ledger: &str, records: Result<Records, String>) ->
     };
     let released = cluster.observer.released();
     let missing = released.filter(|released| {
-        // Of the client's answer only the root is known.
+        // For a response to the client, only the root is known.
         let what = released.what.unwrap_or(match released.kind {
             DutyKind::Proposer => Signable::Block { slot: released.slot },
             _ => Signable::Attestation { source: Epoch(0), target: cluster.spec.epoch_of(released.slot) },

@@ -28,7 +28,7 @@ const DEAD_SLOTS: u64 = 2;
 const DISK_BYTES: u64 = 4 << 20;
 const IMAGE_BYTES: u64 = 32 << 20;
 
-/// The pause between two attempts to fill the disk. The ledger frees space when it truncates its log.
+/// The interval between two attempts to fill the disk. The ledger frees space when it truncates its log.
 const FILL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Runs the victim on a disk that fills up, on a read-only disk, and on a disk that becomes read-only.

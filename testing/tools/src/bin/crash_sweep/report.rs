@@ -20,7 +20,7 @@ pub(crate) struct Report {
     pub slow_slots: u64,
     /// The times from a restart until the victim was ready.
     pub ready: Spread,
-    /// The checked signatures and answers to the client.
+    /// The number of released signatures and responses to the validator client that were checked.
     pub released: u64,
     /// The violations.
     pub violations: Vec<String>,

@@ -25,7 +25,7 @@ pub(crate) struct Accepted {
     pub(crate) preferences: BTreeSet<Place>,
 }
 
-/// One request with its answer.
+/// One request and its response.
 #[derive(Deserialize)]
 struct Exchange {
     method: String,
@@ -133,7 +133,8 @@ impl Exchange {
         accepted.map(|(_, item)| Ok(T::deserialize(item)?)).collect()
     }
 
-    /// The items that a refusal names. A refusal without any is of the whole batch.
+    /// Returns the indices of the items that an error response lists as failed. Returns `None` if it lists none, which means that the whole
+    /// batch was rejected.
     fn failures(&self) -> Option<BTreeSet<u64>> {
         let failures = self.response.get("failures")?.as_array().filter(|failures| !failures.is_empty())?;
         let index = |failure: &Value| match failure.get("index")? {

@@ -1,13 +1,12 @@
-//! Checks which duties of a cluster a real chain includes, for the scripts in `e2e/`.
+//! Checks which of a cluster's duties a real chain includes, for the scripts in `e2e/`.
 //!
-//! - `duty_check URL --record FILE` appends the duties of the running epoch to the file, until it is killed: beacon nodes
-//!   do not answer for older epochs.
+//! - `duty_check URL --record FILE` appends the current epoch's duties to the file until it is killed, because beacon nodes
+//!   do not serve duties for older epochs.
 //! - `duty_check URL --judge FILE --witness FILE --ours FIRST-LAST …` prints a row for each type of duty. The exit code is 0
 //!   only if nothing is missing and the chain finalizes.
 //!
-//! Blocks do not name the validators that aggregated. `e2e/lib/witness.py` records which aggregates and contributions the
-//! beacon node accepted. Committees must have fewer than 32 members, as on the minimal preset: then each member
-//! aggregates.
+//! Blocks do not identify the validators that aggregated. `e2e/lib/witness.py` records which aggregates and contributions the beacon node
+//! accepted. Committees must have fewer than 32 members, as on the minimal preset, so that every member aggregates.
 
 // It waits between requests.
 #![allow(clippy::disallowed_methods)]
@@ -31,9 +30,9 @@ use url::Url;
 use exchanges::Accepted;
 use rows::{Cluster, Row};
 
-/// Longest wait for an answer.
+/// The timeout for a beacon node's response.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause between two records: a reorg may change an epoch's duties early on.
+/// The interval between two recordings of the duties. A reorg may change an epoch's duties early on.
 const RECORD_INTERVAL: Duration = Duration::from_secs(4);
 /// Epochs at the end whose attestations may still wait for a block.
 const OPEN_EPOCHS: u64 = 2;

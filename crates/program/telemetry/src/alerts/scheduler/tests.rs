@@ -419,7 +419,7 @@ fn a_change_and_a_backup_are_reported_when_they_wait_and_not_when_the_operator_h
     assert!(node.scheduler.memory().problems.is_empty());
 }
 
-/// What is told within a minute after the validators have reached these stages.
+/// Sets the validators to these stages, and returns the alerts sent within the next minute.
 fn with_stages(node: &mut Node, stages: &[Stage]) -> String {
     let validator = |(index, stage): (u64, &Stage)| ValidatorSummary {
         key: GroupKey(eth::PublicKeyBytes([index as u8; 48])),
