@@ -1,4 +1,4 @@
-//! Verifies many signatures at once.
+//! Batch verification of BLS signatures, which needs fewer pairings than verifying each signature separately.
 
 mod coefficients;
 mod keys;
@@ -18,10 +18,10 @@ use blst::min_pk;
 use crate::signature::is_identity;
 use crate::{HashedMessage, PublicKey, Signature};
 
-/// A signature with its claimed key and root.
+/// A signature to verify, with the public key and signing root that it claims to be valid for.
 #[derive(Clone, Copy, Debug)]
 pub struct Claim<'a> {
-    /// The key.
+    /// The public key of the claimed signer.
     pub key: &'a PublicKey,
     /// The signing root.
     pub root: [u8; 32],

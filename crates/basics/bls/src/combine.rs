@@ -14,7 +14,7 @@ use crate::native::points::{Curve, G2};
 use crate::{GroupPublicKey, GroupSignature, HashedMessage, PartialSignature, ShareIndex, SharePublicKey};
 use task::{PartialStatus, Task};
 
-/// One validator's partial signatures of one root.
+/// One validator's partial signatures of one signing root, to be combined into the validator's signature.
 #[derive(Clone, Copy, Debug)]
 pub struct Item<'a> {
     /// The validator's key.
@@ -29,10 +29,10 @@ pub struct Item<'a> {
     pub partials: &'a [PartialSignature],
 }
 
-/// The result of an item.
+/// The result of combining one validator's partial signatures.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The validator's signature, verified.
+    /// The validator's combined and verified signature, or an error if too few partial signatures were valid.
     pub signature: Result<GroupSignature, NotEnough>,
     /// The shares with an invalid partial signature, in ascending order. Unused partial signatures are checked only if the first
     /// combination fails.
@@ -46,7 +46,7 @@ pub struct Outcome {
 pub struct NotEnough {
     /// The number of shares whose partial signature is valid or still untested.
     pub usable: u8,
-    /// Shares needed.
+    /// The number of shares needed to sign (the threshold).
     pub needed: u8,
 }
 

@@ -15,7 +15,7 @@ use crate::{Error, PublicKey, SecretKey, ShareIndex, SharePublicKey};
 pub struct Polynomial(Vec<Scalar>);
 
 impl Polynomial {
-    /// A polynomial of `threshold` coefficients, all drawn from `randomness`.
+    /// Creates a random polynomial with `threshold` coefficients, all drawn from `randomness`.
     ///
     /// # Errors
     /// [`Error::Randomness`]: `randomness` is broken.
@@ -55,10 +55,10 @@ impl Polynomial {
         SecretKey::from_scalar(&value).map_err(|_| Error::Randomness)
     }
 
-    /// The public commitment: each coefficient times the generator.
+    /// Returns the polynomial's public commitment: each coefficient times the generator.
     ///
     /// # Errors
-    /// None in practice: no coefficient is zero.
+    /// Never fails in practice, because no coefficient is zero.
     pub fn commitment(&self) -> Result<Commitment, Error> {
         let points: Vec<_> =
             self.0.iter().map(|coefficient| points::public_point(&coefficient.to_blst())).collect();

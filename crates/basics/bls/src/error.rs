@@ -1,4 +1,4 @@
-//! Errors of keys, signatures and sharings.
+//! Errors for invalid keys, signatures and sets of key shares.
 
 use std::fmt;
 
@@ -9,38 +9,38 @@ use crate::ShareIndex;
 /// A key, a signature, a threshold or a set of key shares is invalid. The fault lies in the input, such as a keystore or a peer's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The bytes are not a secret key.
+    /// The bytes are not a valid secret key.
     #[error("secret key is zero or not below the group order: check the keystore it came from")]
     SecretKey,
     /// The source of randomness produced a zero secret. By chance, this happens only once in 2²⁵⁵ draws.
     #[error("the random source produced a zero secret key: it is broken or returned no data")]
     Randomness,
-    /// The bytes are not a public key.
+    /// The bytes are not a valid public key.
     #[error("public key {0}: check the file or message it came from")]
     PublicKey(Defect),
     /// The bytes are not a valid signature. The [`Defect`] says why.
     #[error("signature {0}: the sender is at fault")]
     Signature(Defect),
-    /// A threshold outside 1 ≤ threshold ≤ shares.
+    /// The threshold is not between 1 and the number of shares.
     #[error(
         "invalid threshold {threshold} for {shares} key shares: it must be between 1 and the number of shares"
     )]
     Threshold {
-        /// Shares needed to sign.
+        /// The requested number of shares needed to sign.
         threshold: u8,
         /// The total number of shares.
         shares: u8,
     },
-    /// More shares than there are share numbers.
+    /// There are more than 255 shares, so they cannot all have a share index.
     #[error("{count} key shares exceed the maximum of 255")]
     TooManyShares {
-        /// Shares given.
+        /// The number of shares that were given.
         count: usize,
     },
-    /// The same share twice.
+    /// The same share index appears more than once.
     #[error("key share {0} was given twice: remove one")]
     DuplicateShare(ShareIndex),
-    /// The list is empty.
+    /// An operation that needs at least one input was given an empty list.
     #[error("nothing to aggregate: at least one input is needed")]
     Empty,
     /// A share's public key is inconsistent with the other shares. The lock file was created wrongly or has been altered.
@@ -53,14 +53,14 @@ pub enum Error {
     ForeignGroup,
 }
 
-/// What is wrong with the encoding of a point.
+/// The reason why bytes do not decode to a valid public key or signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Defect {
-    /// Wrong flags, or a coordinate that is not reduced.
+    /// The flag bits are invalid, or a coordinate is not reduced modulo the field's prime.
     Encoding,
-    /// No such point on the curve.
+    /// The encoded point is not on the curve.
     Curve,
-    /// On the curve, but outside the group of prime order.
+    /// The point is on the curve, but outside the prime-order subgroup.
     Subgroup,
     /// The point is the identity, which is not valid as a key or as a signature.
     Identity,

@@ -1,4 +1,4 @@
-//! Keys and signatures as text.
+//! Hex text formatting for keys and signatures.
 
 use std::fmt;
 

@@ -1,9 +1,9 @@
-//! The number of a share.
+//! The index that identifies one share of a key.
 
 use std::fmt;
 use std::num::NonZeroU8;
 
-/// A share's x-coordinate on the polynomial, from 1. In the cluster files, this number is the operator's position plus one.
+/// A share's x-coordinate on the secret polynomial, starting at 1. It equals the operator's position in the cluster files plus one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShareIndex(NonZeroU8);
 
@@ -16,7 +16,7 @@ impl ShareIndex {
         }
     }
 
-    /// The number, from 1.
+    /// Returns the index as a number, starting at 1.
     pub const fn number(self) -> u8 {
         self.0.get()
     }

@@ -13,12 +13,12 @@ use crate::native::points::{Curve, SCALAR_BITS};
 /// The measured cost of one multiplication by 1/denominator, in point additions.
 const DIVISION_COST: u32 = 200;
 
-/// The search for the cheapest quorum tries at most this many subsets. Then it takes the best subset so far.
+/// The maximum number of subsets that the search for the cheapest quorum tries before it settles for the best one so far.
 const MAX_SUBSETS: usize = 256;
 
 /// Precomputed Lagrange weights for a fixed set of shares. They interpolate the value at one x-coordinate.
 pub(crate) enum Lagrange {
-    /// λᵢ = weightᵢ / denominator.
+    /// The weights as small integers over a common denominator: λᵢ = weightᵢ / denominator.
     Small { weights: Vec<i64>, denominator: i64 },
     /// The weights λᵢ modulo the group order. Used when the weights would be too large as plain integers.
     Wide { weights: Vec<Scalar> },

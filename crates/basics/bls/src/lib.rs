@@ -22,12 +22,12 @@
 //! **Never here:** this crate uses no Ethereum types, and no clock, socket, disk or thread. A root is just 32 bytes, and callers supply all
 //! randomness, as bytes or as a seed.
 //!
-//! **Terms.** A *share* is the value of a secret polynomial at the share's *index*, which starts at 1. A *partial* signature is made with a
-//! share. A *group* signature belongs to the whole key, which no node has. The *threshold* is the number of shares that determine the key,
-//! and a *quorum* is a set of that many shares. A *culprit* is a share with an invalid partial signature.
+//! **Glossary.** A *share* is the value of a secret polynomial at the share's *index*, which starts at 1. A *partial* signature is made
+//! with a share. A *group* signature belongs to the whole key, which no node has. The *threshold* is the number of shares that determine
+//! the key, and a *quorum* is a set of that many shares. A *culprit* is a share with an invalid partial signature.
 //!
-//! Read next: `combine.rs` for batches, `combine/search.rs` for invalid signatures, `lagrange.rs` for the speed of
-//! combining, `batch/verifier.rs` for the equation of the check.
+//! Read next: `combine.rs` for combining in batches, `combine/search.rs` for finding invalid signatures, `lagrange.rs` for fast
+//! interpolation, and `batch/verifier.rs` for the batch verification equation.
 
 #![deny(unsafe_code)]
 

@@ -82,7 +82,7 @@ impl Drop for Scalar {
     }
 }
 
-/// A big-endian integer of any length, modulo r.
+/// Reduces a big-endian integer of any length modulo the group order r.
 pub(crate) fn reduce_big_endian(bytes: &[u8]) -> blst_scalar {
     let mut out = blst_scalar::default();
     // SAFETY: blst reads `bytes.len()` bytes from the slice, and writes one blst_scalar. The return value only says whether the scalar is
@@ -91,7 +91,7 @@ pub(crate) fn reduce_big_endian(bytes: &[u8]) -> blst_scalar {
     out
 }
 
-/// A little-endian integer of any length, modulo r.
+/// Reduces a little-endian integer of any length modulo the group order r.
 pub(crate) fn reduce_little_endian(bytes: &[u8]) -> blst_scalar {
     let mut out = blst_scalar::default();
     // SAFETY: blst reads `bytes.len()` bytes from the slice, and writes one blst_scalar.

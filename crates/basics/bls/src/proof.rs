@@ -15,7 +15,7 @@ use crate::{Commitment, Error, Polynomial, PublicKey, SecretKey, ShareIndex};
 
 const CHALLENGE_TAG: &[u8] = b"BLS12381_XMD:SHA-256_SSWU_RO_";
 
-/// A proof as it is sent: two numbers modulo the group order, big-endian.
+/// A Schnorr proof that a dealer knows its secret, in wire format: two big-endian integers modulo the group order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proof {
     /// The hash that binds the proof to its dealer and to the dealer's commitment.

@@ -1,4 +1,4 @@
-//! Public keys.
+//! BLS public key types: a validated key, a validator's group key, and the public key of one key share.
 
 use std::fmt;
 
@@ -7,9 +7,9 @@ use blst::{blst_p1, min_pk};
 use crate::native::points::{Curve, G1};
 use crate::{Defect, Error, hex};
 
-/// A public key: a point of G1 known to be in the prime order subgroup and not the identity.
+/// A validated public key: a point of G1 that is in the prime-order subgroup and is not the identity.
 ///
-/// Decoding takes some 40 µs, so keys are decoded once and kept in tables; a copy is 96 bytes.
+/// Decoding takes about 40 µs, so keys are decoded once and kept in tables. A decoded key is 96 bytes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PublicKey(pub(crate) min_pk::PublicKey);
 

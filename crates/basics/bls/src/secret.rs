@@ -1,4 +1,4 @@
-//! Secret keys.
+//! BLS secret keys: generation, encoding and signing.
 
 use std::fmt;
 
@@ -36,7 +36,7 @@ impl SecretKey {
         SecretKey::from_blst(&native::reduce_big_endian(bytes.as_slice())).map_err(|_| Error::Randomness)
     }
 
-    /// A big-endian integer of any length, modulo the group order.
+    /// Creates a key from a big-endian integer of any length, modulo the group order.
     ///
     /// # Errors
     /// [`Error::SecretKey`]: the integer is zero or another multiple of the group order.

@@ -8,14 +8,14 @@ use crate::lagrange::Lagrange;
 use crate::native::points::{Curve, G2};
 use crate::{Defect, Error, PublicKey, ShareIndex, SharePublicKey, hex};
 
-/// The scheme of the beacon chain: keys in G1, proof of possession (consensus specifications, phase 0, "BLS
-/// signatures").
+/// The domain separation tag of the beacon chain's signature scheme: public keys in G1, with proof of possession (consensus specifications,
+/// phase 0, "BLS signatures").
 pub(crate) const DOMAIN_SEPARATION_TAG: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_";
 
 /// The measured cost of decoding a signature, in point additions.
 const DECODING_COST: u32 = 25;
 
-/// A point of G2. The point is always in the prime-order subgroup, and is never the identity. The type does not imply that the signature
+/// A BLS signature: a point of G2 that is in the prime-order subgroup and is not the identity. The type does not imply that the signature
 /// has been verified.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Signature(pub(crate) min_pk::Signature);
@@ -84,7 +84,7 @@ impl PartialSignature {
         Ok(PartialSignature { share, point })
     }
 
-    /// Wraps a signature that `share` has made.
+    /// Wraps a signature that was created with the key share `share`.
     pub fn new(share: ShareIndex, signature: Signature) -> PartialSignature {
         PartialSignature { share, point: signature.0 }
     }

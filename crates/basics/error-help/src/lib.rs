@@ -1,9 +1,9 @@
-//! An error as a value: its cause, its remedies, and what it is about.
+//! An error type that carries a cause, help lines for the operator, and the subject of the failure.
 //!
-//! An error stays an [`Explanation`] until it is shown. The terminal gets a `help:` line for each remedy, and a log, an alert or a table
-//! gets one line. No code reads those words again: a caller that acts on an error matches on its type, or on [`About`].
+//! An error stays an [`Explanation`] until it is displayed. The terminal prints each piece of advice on its own `help:` line, while logs,
+//! alerts and tables use a single line. No code parses that text: a caller that acts on an error matches on its type, or on [`About`].
 //!
-//! Never here: the words of any particular error, and printing.
+//! Never here: the text of any particular error, and printing.
 
 #![forbid(unsafe_code)]
 
@@ -12,71 +12,71 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// An error that can tell its remedies apart from its cause. Its `Display` is that of the explanation.
+/// An error that provides its cause and its help lines separately. Its `Display` output is that of its explanation.
 pub trait Explain {
-    /// The cause and the remedies.
+    /// Returns the error's cause and help lines.
     fn explain(&self) -> Explanation;
 }
 
-/// What has gone wrong, and what the operator can do.
+/// An error for the operator: what went wrong, and what they can do about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
-    /// What has gone wrong.
+    /// A description of what went wrong.
     pub cause: String,
-    /// Each is a sentence, or a phrase that begins with a small letter. None ends with a full stop.
+    /// Advice on how to fix the error. Each line is a sentence, or a phrase that starts in lower case, and has no trailing full stop.
     #[serde(rename = "remedies")]
     pub help_lines: Vec<String>,
-    /// What has failed. The box keeps small the errors that contain an explanation.
+    /// The subject of the failure. It is boxed so that errors which contain an explanation stay small.
     pub about: Box<About>,
 }
 
-/// What has failed, as far as the exit code or a better remedy depends on it.
+/// The subject of a failure. Callers match on it to choose an exit code or to add more specific help.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum About {
     /// This file or directory cannot be used.
     File(PathBuf),
-    /// There is no slashing ledger at this path.
+    /// The slashing ledger was not found at this path.
     MissingLedger(PathBuf),
-    /// Another program listens at an address.
+    /// The port to listen on is already in use by another program.
     TakenPort,
-    /// No node answers at the monitoring address.
+    /// The node's status could not be fetched from the monitoring address.
     MissingStatus,
-    /// Anything else.
+    /// Any other failure.
     Other,
 }
 
 impl Explanation {
-    /// A cause without a remedy.
+    /// Creates an explanation with a cause and no help lines.
     pub fn new(cause: impl Into<String>) -> Explanation {
         Explanation { cause: cause.into(), help_lines: Vec::new(), about: Box::new(About::Other) }
     }
 
-    /// Adds a remedy.
+    /// Appends a help line.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Explanation {
         self.help_lines.push(help.into());
         self
     }
 
-    /// Says what has failed.
+    /// Sets the subject of the failure.
     #[must_use]
     pub fn about(self, about: About) -> Explanation {
         Explanation { about: Box::new(about), ..self }
     }
 
-    /// Says which file has failed. Bytes that are no text are replaced, so that the value can pass between processes.
+    /// Records which file the failure concerns. Invalid UTF-8 in the path is replaced, so that the error can be sent between processes.
     #[must_use]
     pub fn about_file(self, path: &Path) -> Explanation {
         self.about(About::File(path.to_string_lossy().into_owned().into()))
     }
 
-    /// The same error as the cause of a larger failure.
+    /// Returns a copy of this error with `failure` prefixed to its cause as context.
     #[must_use]
     pub fn within(&self, failure: impl fmt::Display) -> Explanation {
         Explanation { cause: format!("{failure}: {}", self.cause), ..self.clone() }
     }
 
-    /// Adds the error that has led to this one, unless this one quotes it already.
+    /// Merges in the underlying error that caused this one. Its cause and help lines are appended unless this error already contains them.
     pub fn add_source(&mut self, source: Explanation) {
         if !self.cause.contains(&source.cause) {
             self.cause = format!("{}: {}", self.cause, source.cause);
@@ -91,7 +91,7 @@ impl Explanation {
         }
     }
 
-    /// The file that has failed.
+    /// Returns the path that the failure concerns, if any.
     pub fn file(&self) -> Option<&Path> {
         match &*self.about {
             About::File(path) | About::MissingLedger(path) => Some(path),
@@ -100,7 +100,7 @@ impl Explanation {
     }
 }
 
-/// All in one line. A sentence follows a full stop, and a phrase follows a colon.
+/// Formats the cause and all help lines on one line. A help sentence is joined with a full stop, and a lower-case phrase with a colon.
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.cause)?;

@@ -1,4 +1,4 @@
-//! Attestations of one or more validators, and the aggregates made of them, for both presets.
+//! Attestation and aggregate types that work with both the mainnet and the minimal preset.
 
 use crate::collection::Bitlist;
 use crate::containers::{mainnet, minimal};
@@ -9,14 +9,14 @@ use crate::{
     ValidatorIndex,
 };
 
-/// Adds the root to a container that Gloas hashes differently from Electra.
+/// Implements `root_in` for a container that Gloas hashes differently from Electra.
 macro_rules! root_in {
     ($name:ident) => {
         impl $name {
-            /// The hash tree root in a fork. [`Self::root`] is the root in Electra and Fulu.
+            /// Returns the hash tree root under the rules of `fork`. [`Self::root`] returns the root for Electra and Fulu.
             ///
             /// # Errors
-            /// [`DecodeError::UnsupportedFork`]: this version of the program lacks the fork's containers.
+            /// [`DecodeError::UnsupportedFork`]: this release does not support the fork's containers.
             pub fn root_in(&self, fork: Fork) -> Result<Root, DecodeError> {
                 match (fork.attestations()?, self.preset()) {
                     (AttestationForm::Electra, _) => Ok(self.root()),
@@ -33,16 +33,16 @@ macro_rules! root_in {
 }
 
 of_preset! {
-    /// The same vote of validators of one or more committees, in the form of Electra and Fulu (EIP-7549). Hides the
-    /// preset, on which its sizes depend. Gloas has the same bytes with another root: see [`Attestation::root_in`].
+    /// An attestation by validators from one or more committees, in the Electra and Fulu format (EIP-7549). The type hides the preset,
+    /// which determines its sizes. Gloas uses the same encoding but a different root: see [`Attestation::root_in`].
     Attestation = attestation
 }
 root_in!(Attestation);
 
 of_preset! {
-    /// An aggregate with its selection proof, which the aggregator signs in the domain
-    /// [`AggregateAndProof`](crate::DomainType::AggregateAndProof). The signed object's root is
-    /// [`AggregateAndProof::root_in`] the fork.
+    /// An aggregate attestation with its selection proof, which the aggregator signs in the
+    /// [`AggregateAndProof`](crate::DomainType::AggregateAndProof) domain. The root to sign depends on the fork: see
+    /// [`AggregateAndProof::root_in`].
     AggregateAndProof = attestation
 }
 root_in!(AggregateAndProof);
@@ -54,11 +54,11 @@ of_preset! {
 root_in!(SignedAggregateAndProof);
 
 impl Attestation {
-    /// The vote of the validators set in `aggregation_bits`, all of one committee. Nodes of a cluster exchange a single
-    /// validator's vote in this form with no aggregation bits at all.
+    /// Creates an attestation for a single committee, by the members set in `aggregation_bits`. Cluster nodes also use this format, with
+    /// empty aggregation bits, to exchange one validator's attestation.
     ///
     /// # Errors
-    /// [`DecodeError::OutOfRange`]: the preset has no such committee, or none so large.
+    /// [`DecodeError::OutOfRange`]: the committee's index or size exceeds the preset's limit.
     pub fn of_committee(
         preset: Preset,
         committee: CommitteeIndex,
@@ -79,29 +79,29 @@ impl Attestation {
         Ok(attestation)
     }
 
-    /// The vote: what is signed.
+    /// Returns the attestation data that the validators sign.
     pub fn data(&self) -> &AttestationData {
         either!(&self.0, inner => &inner.data)
     }
 
-    /// Aggregate of the voters' signatures.
+    /// Returns the aggregate signature of the attesting validators.
     pub fn signature(&self) -> SignatureBytes {
         either!(&self.0, inner => inner.signature)
     }
 
-    /// The same vote with another signature.
+    /// Returns a copy of this attestation with a different signature.
     pub fn with_signature(&self, signature: SignatureBytes) -> Attestation {
         let mut attestation = self.clone();
         either!(&mut attestation.0, inner => inner.signature = signature);
         attestation
     }
 
-    /// One bit for each member of the committees, one committee after the other; set for those that voted.
+    /// Returns one bit per committee member, with the committees concatenated in order. A set bit means that the member attested.
     pub fn aggregation_bits(&self) -> Vec<bool> {
         either!(&self.0, inner => inner.aggregation_bits.iter().collect())
     }
 
-    /// The committees, ascending.
+    /// Returns the indices of the included committees, in ascending order.
     pub fn committees(&self) -> Vec<CommitteeIndex> {
         either!(&self.0, inner => inner.committee_bits.ones().map(|index| CommitteeIndex(index as u64)).collect())
     }
@@ -115,7 +115,7 @@ impl Attestation {
 }
 
 impl AggregateAndProof {
-    /// What an aggregator signs: the aggregate, and its selection proof.
+    /// Creates the message that an aggregator signs from an aggregate and the aggregator's selection proof.
     pub fn new(
         aggregator_index: ValidatorIndex,
         aggregate: Attestation,
@@ -148,7 +148,7 @@ impl AggregateAndProof {
         })
     }
 
-    /// The vote that was aggregated.
+    /// Returns the attestation data of the aggregate.
     pub fn data(&self) -> &AttestationData {
         either!(&self.0, inner => &inner.aggregate.data)
     }
@@ -163,7 +163,7 @@ impl AggregateAndProof {
         either!(&self.0, inner => inner.selection_proof)
     }
 
-    /// The same with the aggregator's signature.
+    /// Attaches the aggregator's signature to this message.
     pub fn sign(self, signature: SignatureBytes) -> SignedAggregateAndProof {
         SignedAggregateAndProof(match self.0 {
             OfPreset::Mainnet(message) => {
@@ -177,7 +177,7 @@ impl AggregateAndProof {
 }
 
 impl SignedAggregateAndProof {
-    /// What is signed, and the signature.
+    /// Splits this into the unsigned message and its signature.
     pub fn into_parts(self) -> (AggregateAndProof, SignatureBytes) {
         let signature = self.signature();
         let message = AggregateAndProof(match self.0 {
@@ -192,7 +192,7 @@ impl SignedAggregateAndProof {
         either!(&self.0, inner => inner.message.aggregator_index)
     }
 
-    /// The vote that was aggregated.
+    /// Returns the attestation data of the aggregate.
     pub fn data(&self) -> &AttestationData {
         either!(&self.0, inner => &inner.message.aggregate.data)
     }

@@ -1,11 +1,11 @@
-//! Votes for the head and the checkpoints of the chain.
+//! Attestation data, checkpoints, and the attestation of a single validator.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
 
 use crate::{CommitteeIndex, Epoch, Root, SignatureBytes, Slot, ValidatorIndex};
 
-/// The block at the start of an epoch.
+/// A finality checkpoint: an epoch, and the block at its start.
 #[derive(
     Clone,
     Copy,
@@ -29,7 +29,7 @@ pub struct Checkpoint {
     pub root: Root,
 }
 
-/// What an attester signs. 128 bytes of SSZ.
+/// The data that an attester signs. Its SSZ encoding is 128 bytes.
 #[derive(
     Clone,
     Copy,
@@ -47,20 +47,20 @@ pub struct Checkpoint {
     Deserialize,
 )]
 pub struct AttestationData {
-    /// The slot of the vote.
+    /// The slot of the attestation.
     pub slot: Slot,
-    /// The committee before Electra, then zero (EIP-7549). From Gloas on 1 says that the chain has the payload of the
-    /// block voted for (EIP-7732).
+    /// The committee index before Electra, and zero since (EIP-7549). From Gloas on, 1 means that the chain has the payload of the attested
+    /// block (EIP-7732).
     pub index: CommitteeIndex,
     /// The head of the chain as the attester sees it.
     pub beacon_block_root: Root,
-    /// The justified checkpoint the vote starts from.
+    /// The source of the finality vote: the latest justified checkpoint.
     pub source: Checkpoint,
-    /// The checkpoint the vote is for.
+    /// The target of the finality vote: the checkpoint of the attestation's epoch.
     pub target: Checkpoint,
 }
 
-/// One validator's attestation, as it is published since Electra. 240 bytes of SSZ.
+/// A single validator's attestation, in the format published since Electra. Its SSZ encoding is 240 bytes.
 #[derive(
     Clone,
     Copy,
@@ -82,8 +82,8 @@ pub struct SingleAttestation {
     pub committee_index: CommitteeIndex,
     /// The validator.
     pub attester_index: ValidatorIndex,
-    /// The vote.
+    /// The attestation data that was signed.
     pub data: AttestationData,
-    /// Signature over the vote, domain [`BeaconAttester`](crate::DomainType::BeaconAttester) of the target epoch.
+    /// The signature over `data`, in the [`BeaconAttester`](crate::DomainType::BeaconAttester) domain of the target epoch.
     pub signature: SignatureBytes,
 }

@@ -1,4 +1,5 @@
-//! How proposers ask builders for payloads since Gloas: with a signature for each builder, through a beacon node.
+//! Types with which a proposer requests payloads from builders, from Gloas on. The requests go through a beacon node, and carry a separate
+//! signature for each builder.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -7,93 +8,96 @@ use crate::collection::{ByteList, List};
 use crate::primitives::quoted_u64;
 use crate::{PublicKeyBytes, SignatureBytes, Slot};
 
-/// Most bytes that a proposer and a builder can agree on (`MAX_DATA_SIZE` of the builder specification).
+/// The maximum size in bytes of the authentication data that a proposer and a builder agree on (`MAX_DATA_SIZE` in the builder
+/// specification).
 pub const BUILDER_DATA_MAX: usize = 4_096;
 
-/// Most bytes of a builder's address (`MAX_BUILDER_URL_SIZE` of the Beacon API).
+/// The maximum length of a builder's URL in bytes (`MAX_BUILDER_URL_SIZE` in the Beacon API).
 pub const BUILDER_URL_MAX: usize = 2_048;
 
-/// Most builders of a request, and most keys of a builder.
+/// The maximum number of builders per request, and of public keys per builder.
 const ENTRIES_MAX: usize = 64;
 
-/// Proves that the proposer of a slot asks for a payload (`BuilderRequestAuth` of the builder specification).
+/// The message that a slot's proposer signs to authenticate its payload request to a builder (`BuilderRequestAuth` in the builder
+/// specification).
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BuilderRequestAuth {
-    /// What proposer and builder have agreed on; if nothing, the name of the builder's host. Never empty.
+    /// Authentication data that the proposer and the builder agreed on, or else the builder's hostname. Never empty.
     pub data: ByteList<BUILDER_DATA_MAX>,
     /// The slot to propose in.
     pub slot: Slot,
 }
 
-/// The same with the proposer's signature.
+/// A `BuilderRequestAuth` with the proposer's signature.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SignedBuilderRequestAuth {
-    /// What is signed.
+    /// The authentication message that the proposer signed.
     pub message: BuilderRequestAuth,
-    /// Signature over it, domain [`BuilderRequestAuth`](crate::DomainType::BuilderRequestAuth).
+    /// The proposer's signature over `message`, in the [`BuilderRequestAuth`](crate::DomainType::BuilderRequestAuth) domain.
     pub signature: SignatureBytes,
 }
 
-/// Which payloads a beacon node may take from builders for a block (`BuilderConfig` of the Beacon API).
+/// Controls which builder bids a beacon node may accept when it produces a block (`BuilderConfig` in the Beacon API).
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BuilderConfig {
-    /// The least that a bid from the network has to pay, Gwei.
+    /// The minimum value of a bid received over the p2p network, in Gwei.
     #[serde(with = "quoted_u64")]
     pub min_bid: u64,
-    /// The weight of such bids relative to the beacon node's own payload, in percent.
+    /// The weight of bids from the p2p network relative to the beacon node's local payload, in percent.
     #[serde(with = "quoted_u64")]
     pub builder_boost_factor: u64,
-    /// Builders to ask themselves.
+    /// The builders to request bids from directly.
     pub builders: List<BuilderEntry, ENTRIES_MAX>,
 }
 
-/// A builder to ask for a payload.
+/// A builder to request a payload from, with the conditions for accepting its bid.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BuilderEntry {
-    /// Its address.
+    /// The builder's URL.
     #[serde(with = "text")]
     pub url: ByteList<BUILDER_URL_MAX>,
-    /// What the proposer shows to it.
+    /// The signed message that authenticates the proposer to the builder.
     pub auth: SignedBuilderRequestAuth,
-    /// The keys with which it may sign bids; none: any.
+    /// The keys that may sign this builder's bids. An empty list allows any key.
     pub builder_pubkeys: List<PublicKeyBytes, ENTRIES_MAX>,
-    /// How much of the payment it may make in the payload, Gwei. The proposer has to trust it with that.
+    /// The most that the builder may pay inside the execution payload, in Gwei. The proposer has to trust the builder for this part of the
+    /// payment.
     #[serde(with = "quoted_u64")]
     pub max_execution_payment: u64,
-    /// The least that its bid has to pay, Gwei.
+    /// The minimum value of this builder's bid, in Gwei.
     #[serde(with = "quoted_u64")]
     pub min_bid: u64,
-    /// The weight of its bid, in percent.
+    /// The weight of this builder's bid, in percent.
     #[serde(with = "quoted_u64")]
     pub builder_boost_factor: u64,
 }
 
-/// Tells a builder before the slot that its proposer will ask (`BuilderPreferencesEntry` of the Beacon API).
+/// Notifies a builder ahead of a slot that the proposer will request a payload (`BuilderPreferencesEntry` in the Beacon API).
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BuilderPreferencesEntry {
     /// The proposer.
     pub proposer_pubkey: PublicKeyBytes,
-    /// The builder's address.
+    /// The builder's URL.
     #[serde(with = "text")]
     pub url: ByteList<BUILDER_URL_MAX>,
-    /// What the proposer shows to it.
+    /// The signed message that authenticates the proposer to the builder.
     pub auth: SignedBuilderRequestAuth,
-    /// How much of the payment it may make in the payload, Gwei.
+    /// The most that the builder may pay inside the execution payload, in Gwei.
     #[serde(with = "quoted_u64")]
     pub max_execution_payment: u64,
 }
 
-/// An address, which JSON writes as text.
+/// Serde helpers that encode a URL's bytes as a plain JSON string.
 mod text {
     use serde::de::Error as _;
     use serde::ser::Error as _;

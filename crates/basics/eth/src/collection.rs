@@ -1,5 +1,5 @@
-//! Collections with the limits of the specification in their types: SSZ, JSON of the Beacon API, hash tree roots.
-//! Decoding checks the limit before it allocates. The progressive collections of Gloas have none.
+//! SSZ collections whose types carry the specification's length limits. They support SSZ, the Beacon API's JSON and hash tree roots.
+//! Decoding checks the limit before it allocates. The progressive collections of Gloas have no limit in their types.
 
 mod bits;
 mod bytes;
@@ -13,12 +13,12 @@ pub use list::List;
 pub use progressive::{ProgressiveBits, ProgressiveBytes, ProgressiveList};
 pub use vector::Vector;
 
-/// A collection has too many items, or not the exact number it must have.
+/// The error for a collection that exceeds its length limit, or does not have its required length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("got {found} items, but the specification's size is {limit}")]
 pub struct WrongLength {
-    /// The limit, or the exact number.
+    /// The maximum length, or the required length of a fixed-size collection.
     pub limit: usize,
-    /// The number found.
+    /// The actual length.
     pub found: usize,
 }

@@ -1,4 +1,4 @@
-//! The trait of all containers of the beacon chain.
+//! The trait that gives every beacon chain container SSZ encoding, decoding and a hash tree root.
 
 use libssz::{SszDecode, SszEncode};
 use libssz_merkle::{HashTreeRoot, Sha2Hasher};
@@ -7,19 +7,19 @@ use crate::{DecodeError, Root};
 
 /// A value with an SSZ encoding and a hash tree root. Implemented for every type that has both.
 pub trait Container: Sized {
-    /// Decodes SSZ. Never panics; accepts exactly the bytes that [`Container::to_ssz`] would write.
+    /// Decodes a value from SSZ. Never panics, and accepts exactly the bytes that [`Container::to_ssz`] would write.
     ///
     /// # Errors
-    /// [`DecodeError::Ssz`]: the bytes do not encode a value of this type. The fault is the sender's.
+    /// [`DecodeError::Ssz`]: the bytes do not encode a value of this type. The sender is at fault.
     fn from_ssz(bytes: &[u8]) -> Result<Self, DecodeError>;
 
-    /// Encodes SSZ.
+    /// Encodes the value as SSZ.
     fn to_ssz(&self) -> Vec<u8>;
 
     /// The hash tree root.
     fn root(&self) -> Root;
 
-    /// Bytes of every value's SSZ; `None` when they vary.
+    /// Returns the size of the type's SSZ encoding in bytes, or `None` if the size is variable.
     fn ssz_size() -> Option<usize>;
 }
 

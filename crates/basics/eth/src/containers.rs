@@ -1,4 +1,4 @@
-//! Blocks and what is in them.
+//! The specification's containers for beacon blocks and their contents, for each fork and preset.
 //!
 //! ```text
 //!   operations ── deposits, exits, requests: the same in every preset
@@ -9,10 +9,10 @@
 //! ```
 //!
 //! Other crates use [`Proposal`](crate::Proposal), [`Attestation`](crate::Attestation),
-//! [`SyncCommitteeContribution`](crate::SyncCommitteeContribution) and the like, which hide preset and fork. Use these
-//! types only to build a block or to read its inner fields.
+//! [`SyncCommitteeContribution`](crate::SyncCommitteeContribution) and similar wrappers, which hide the preset and fork. Use the types in
+//! this module only to build a block or to read its inner fields.
 //!
-//! Adding a fork: `docs/develop/adding-a-fork.md`.
+//! To add a fork, see `docs/develop/adding-a-fork.md`.
 
 pub mod gloas;
 pub mod mainnet;

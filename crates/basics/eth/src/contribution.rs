@@ -1,11 +1,11 @@
-//! The aggregated signatures of a sync subcommittee, for both presets.
+//! Sync committee contribution types that work with both presets. A contribution aggregates the signatures of one sync subcommittee.
 
 use crate::containers::{mainnet, minimal};
 use crate::of_preset::{OfPreset, either, of_preset};
 use crate::{DecodeError, Preset, Root, SignatureBytes, Slot, SubcommitteeIndex, ValidatorIndex};
 
 of_preset! {
-    /// The aggregated signatures of one sync subcommittee. Hides the preset, on which its size depends.
+    /// The aggregated signatures of one sync subcommittee. The type hides the preset, which determines its size.
     SyncCommitteeContribution = sync
 }
 
@@ -21,10 +21,10 @@ of_preset! {
 }
 
 impl SyncCommitteeContribution {
-    /// The contribution of the members at `participants`, which are positions within the subcommittee.
+    /// Creates a contribution by the members at `participants`, which are positions within the subcommittee.
     ///
     /// # Errors
-    /// [`DecodeError::OutOfRange`]: the preset's subcommittees have no such position.
+    /// [`DecodeError::OutOfRange`]: a position is beyond the preset's subcommittee size.
     pub fn new(
         preset: Preset,
         slot: Slot,
@@ -55,7 +55,7 @@ impl SyncCommitteeContribution {
         either!(&self.0, inner => inner.slot)
     }
 
-    /// The block signed for.
+    /// Returns the block root that the members signed.
     pub fn beacon_block_root(&self) -> Root {
         either!(&self.0, inner => inner.beacon_block_root)
     }
@@ -65,7 +65,7 @@ impl SyncCommitteeContribution {
         either!(&self.0, inner => inner.subcommittee_index)
     }
 
-    /// The members that signed: positions within the subcommittee, ascending.
+    /// Returns the subcommittee positions of the members that signed, in ascending order.
     pub fn participants(&self) -> Vec<usize> {
         either!(&self.0, inner => inner.aggregation_bits.ones().collect())
     }
@@ -77,7 +77,7 @@ impl SyncCommitteeContribution {
 }
 
 impl ContributionAndProof {
-    /// What an aggregator signs: the contribution, and its selection proof.
+    /// Creates the message that an aggregator signs from a contribution and the aggregator's selection proof.
     pub fn new(
         aggregator_index: ValidatorIndex,
         contribution: SyncCommitteeContribution,
@@ -126,7 +126,7 @@ impl ContributionAndProof {
         either!(&self.0, inner => inner.selection_proof)
     }
 
-    /// The same with the aggregator's signature.
+    /// Attaches the aggregator's signature to this message.
     pub fn sign(self, signature: SignatureBytes) -> SignedContributionAndProof {
         SignedContributionAndProof(match self.0 {
             OfPreset::Mainnet(message) => {
@@ -140,7 +140,7 @@ impl ContributionAndProof {
 }
 
 impl SignedContributionAndProof {
-    /// What is signed, and the signature.
+    /// Splits this into the unsigned message and its signature.
     pub fn into_parts(self) -> (ContributionAndProof, SignatureBytes) {
         let signature = self.signature();
         let message = ContributionAndProof(match self.0 {

@@ -1,4 +1,4 @@
-//! Deposits to the deposit contract.
+//! Validator deposit messages for the deposit contract, and their signature domain.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::primitives::quoted_u64;
 use crate::{Domain, DomainType, Hash32, PublicKeyBytes, Root, SignatureBytes, Version, compute_domain};
 
-/// What a depositor signs.
+/// The message that is signed to deposit stake for a validator.
 #[derive(
     Clone,
     Copy,
@@ -26,15 +26,15 @@ use crate::{Domain, DomainType, Hash32, PublicKeyBytes, Root, SignatureBytes, Ve
 pub struct DepositMessage {
     /// The validator's key.
     pub pubkey: PublicKeyBytes,
-    /// Where withdrawals go: a type byte, then an address or a hash.
+    /// The credentials that determine where withdrawals go: a type byte, followed by an address or a hash.
     pub withdrawal_credentials: Hash32,
-    /// The amount, Gwei.
+    /// The deposit amount, in Gwei.
     #[serde(with = "quoted_u64")]
     pub amount: u64,
 }
 
 impl DepositMessage {
-    /// The message with its signature.
+    /// Attaches a signature to this message, producing the deposit data.
     pub fn sign(self, signature: SignatureBytes) -> DepositData {
         let DepositMessage { pubkey, withdrawal_credentials, amount } = self;
         DepositData { pubkey, withdrawal_credentials, amount, signature }
@@ -61,9 +61,9 @@ impl DepositMessage {
 pub struct DepositData {
     /// The validator's key.
     pub pubkey: PublicKeyBytes,
-    /// Where withdrawals go: a type byte, then an address or a hash.
+    /// The credentials that determine where withdrawals go: a type byte, followed by an address or a hash.
     pub withdrawal_credentials: Hash32,
-    /// The amount, Gwei.
+    /// The deposit amount, in Gwei.
     #[serde(with = "quoted_u64")]
     pub amount: u64,
     /// Signature over the [`DepositMessage`] in the [`deposit_domain`].
@@ -71,15 +71,15 @@ pub struct DepositData {
 }
 
 impl DepositData {
-    /// What was signed.
+    /// Returns the deposit message that the signature covers.
     pub fn message(&self) -> DepositMessage {
         let DepositData { pubkey, withdrawal_credentials, amount, .. } = *self;
         DepositMessage { pubkey, withdrawal_credentials, amount }
     }
 }
 
-/// The domain of deposits: it is tied to the network's first fork version only, so that a deposit can be signed before
-/// the chain starts.
+/// Returns the signature domain for deposits. It depends only on the genesis fork version, so that a deposit can be signed before the chain
+/// starts.
 pub fn deposit_domain(genesis_fork_version: Version) -> Domain {
     compute_domain(DomainType::Deposit, genesis_fork_version, Root::ZERO)
 }

@@ -1,4 +1,4 @@
-//! Signature domains: they separate signatures by purpose, chain and fork.
+//! Signature domains, which separate signatures by purpose, chain and fork.
 
 use libssz_derive::HashTreeRoot;
 use serde::{Deserialize, Serialize};
@@ -6,45 +6,48 @@ use serde::{Deserialize, Serialize};
 use crate::container::hash_tree_root;
 use crate::{Domain, Epoch, Root, Version};
 
-/// The purpose of a signature. The four bytes are those of the consensus and builder specifications.
+/// The purpose of a signature. Each variant has a four-byte value, defined in the consensus or builder specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum DomainType {
-    /// A beacon block.
+    /// For a proposer's signature over a beacon block.
     BeaconProposer,
-    /// Attestation data.
+    /// For an attester's signature over attestation data.
     BeaconAttester,
-    /// An epoch, as a proposer's contribution to the chain's randomness.
+    /// For a proposer's RANDAO reveal, which is a signature over the epoch.
     Randao,
-    /// A deposit message, valid on every fork.
+    /// For deposit messages. These signatures are valid on every fork.
     Deposit,
-    /// A voluntary exit.
+    /// For voluntary exits.
     VoluntaryExit,
-    /// A slot, to find out whether a validator aggregates attestations.
+    /// For the signature over a slot that determines whether a validator aggregates attestations.
     SelectionProof,
-    /// An aggregate attestation with its selection proof.
+    /// For an aggregator's signature over an aggregate attestation and its selection proof.
     AggregateAndProof,
-    /// A block root, signed by a member of the sync committee.
+    /// For a sync committee member's signature over a block root.
     SyncCommittee,
-    /// A slot and subcommittee, to find out whether a validator aggregates sync committee messages.
+    /// For the signature over a slot and subcommittee that determines whether a validator aggregates sync committee messages.
     SyncCommitteeSelectionProof,
-    /// A sync committee contribution with its selection proof.
+    /// For an aggregator's signature over a sync committee contribution and its selection proof.
     ContributionAndProof,
-    /// A change from BLS to execution withdrawal credentials, valid on every fork.
+    /// For a change from BLS to execution withdrawal credentials. These signatures are valid on every fork.
     BlsToExecutionChange,
-    /// A builder's bid, and the payload that it promised; a proposer signs the payload that it built itself (Gloas).
+    /// For a builder's bid and the payload that it committed to. A proposer uses this domain to sign a payload that it built itself
+    /// (Gloas).
     BeaconBuilder,
-    /// Whether a payload was seen in time, signed by a member of the payload timeliness committee (Gloas).
+    /// For a payload timeliness committee member's attestation to whether a payload arrived in time (Gloas).
     PtcAttester,
-    /// What a proposer asks of builders (Gloas).
+    /// For the fee recipient and gas limit preferences that a proposer publishes to builders (Gloas).
     ProposerPreferences,
-    /// A registration with builders, valid on every fork and chain of the same genesis fork version.
+    /// For validator registrations with builders. These signatures are valid on every fork, and on every chain with the same genesis fork
+    /// version.
     ApplicationBuilder,
-    /// What a proposer shows to a builder that it asks for a payload (Gloas). It is valid like registrations.
+    /// For authenticating a proposer's payload request to a builder (Gloas). Like registrations, these signatures depend only on the
+    /// genesis fork version.
     BuilderRequestAuth,
 }
 
 impl DomainType {
-    /// Every purpose.
+    /// All domain types.
     pub const ALL: [DomainType; 16] = [
         DomainType::BeaconProposer,
         DomainType::BeaconAttester,
@@ -64,7 +67,7 @@ impl DomainType {
         DomainType::BuilderRequestAuth,
     ];
 
-    /// The four bytes at the front of the domain.
+    /// Returns the four bytes that a domain of this type starts with.
     pub fn bytes(self) -> [u8; 4] {
         match self {
             DomainType::BeaconProposer => [0x00, 0, 0, 0],
@@ -86,7 +89,7 @@ impl DomainType {
         }
     }
 
-    /// The name in the Beacon API's `/eth/v1/config/spec`, if it is part of the consensus specification.
+    /// Returns this domain type's key in `/eth/v1/config/spec`, or `None` if it is not part of the consensus specification.
     pub fn spec_key(self) -> Option<&'static str> {
         Some(match self {
             DomainType::BeaconProposer => "DOMAIN_BEACON_PROPOSER",
@@ -108,7 +111,7 @@ impl DomainType {
     }
 }
 
-/// `compute_domain` of the consensus specification: the purpose, then 28 bytes of the fork data's root.
+/// Implements `compute_domain` from the consensus specification: the domain type, followed by 28 bytes of the fork data root.
 pub fn compute_domain(purpose: DomainType, fork_version: Version, genesis_validators_root: Root) -> Domain {
     let fork_data = ForkData { current_version: fork_version, genesis_validators_root };
     let mut domain = [0; 32];
@@ -118,24 +121,24 @@ pub fn compute_domain(purpose: DomainType, fork_version: Version, genesis_valida
     Domain(domain)
 }
 
-/// `compute_signing_root` of the consensus specification: what is signed for an object in a domain.
+/// Implements `compute_signing_root` from the consensus specification: the root that is signed for an object in a domain.
 pub fn signing_root(object_root: Root, domain: Domain) -> Root {
     hash_tree_root(&SigningData { object_root, domain })
 }
 
-/// The latest fork of a chain, as beacon states have it (`Fork` of the consensus specification).
+/// A chain's latest fork, as stored in the beacon state (`Fork` in the consensus specification).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForkVersions {
-    /// The version before it.
+    /// The fork version before the latest fork.
     pub previous_version: Version,
-    /// Its version.
+    /// The version of the latest fork.
     pub current_version: Version,
-    /// Its first epoch.
+    /// The epoch at which the latest fork activated.
     pub epoch: Epoch,
 }
 
 impl ForkVersions {
-    /// The version in the domains of signatures made for an epoch (`get_domain` of the consensus specification).
+    /// Returns the fork version to use in signature domains for `epoch` (as in `get_domain` in the consensus specification).
     pub fn version_at(&self, epoch: Epoch) -> Version {
         if epoch < self.epoch { self.previous_version } else { self.current_version }
     }

@@ -1,4 +1,4 @@
-//! Validator duties, as the beacon node's duty endpoints answer them.
+//! Validator duties, as returned by the beacon node's duty endpoints.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,7 @@ use crate::{
     SyncCommitteePosition, ValidatorIndex,
 };
 
-/// A validator's position in an attestation committee. The fields are in the order of the 96 bytes of SSZ in which the
-/// nodes of a cluster exchange it.
+/// A validator's assignment to an attestation committee. The field order defines the 96-byte SSZ encoding that cluster nodes exchange.
 #[derive(
     Clone,
     Copy,
@@ -38,10 +37,10 @@ pub struct AttesterDuty {
     pub validator_index: ValidatorIndex,
     /// The committee.
     pub committee_index: CommitteeIndex,
-    /// Validators in the committee.
+    /// The number of validators in the committee.
     #[serde(with = "quoted_u64")]
     pub committee_length: u64,
-    /// Committees in the slot.
+    /// The number of committees in the slot.
     #[serde(with = "quoted_u64")]
     pub committees_at_slot: u64,
     /// The validator's position in the committee.
@@ -67,7 +66,7 @@ pub struct PtcDuty {
     pub pubkey: PublicKeyBytes,
     /// The validator.
     pub validator_index: ValidatorIndex,
-    /// The slot to vote in.
+    /// The slot whose payload the validator attests to.
     pub slot: Slot,
 }
 
@@ -78,13 +77,13 @@ pub struct SyncDuty {
     pub pubkey: PublicKeyBytes,
     /// The validator.
     pub validator_index: ValidatorIndex,
-    /// Its positions in the committee, quoted decimals in JSON; a validator may have several.
+    /// The validator's positions in the sync committee, of which it may have several. JSON encodes them as quoted decimals.
     pub validator_sync_committee_indices: Vec<SyncCommitteePosition>,
 }
 
 impl SyncDuty {
-    /// The subcommittees of which the validator is a member, ascending; it may aggregate in each. Positions outside the
-    /// preset's committee are ignored.
+    /// Returns the subcommittees that the validator belongs to, in ascending order. It may be an aggregator in each. Positions beyond the
+    /// preset's committee size are ignored.
     pub fn subcommittees(&self, preset: Preset) -> Vec<SubcommitteeIndex> {
         let positions = self.validator_sync_committee_indices.iter();
         let quarters = positions.map(|position| position.0 / preset.sync_subcommittee_size());

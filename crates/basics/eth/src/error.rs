@@ -1,32 +1,32 @@
-//! Errors for invalid input.
+//! Errors for data that cannot be decoded, and for unusable chain configurations.
 
 use crate::{Fork, Preset, UnsupportedFork};
 
-/// Bytes do not decode to the expected type. The fault is the sender's, except for [`DecodeError::UnsupportedFork`],
-/// which an update of this program solves.
+/// An error from decoding bytes as a beacon chain type. The sender is at fault, except for [`DecodeError::UnsupportedFork`], which is fixed
+/// by upgrading Phalanx.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The bytes are not valid SSZ of the type.
+    /// The bytes are not valid SSZ for the expected type.
     #[error("invalid SSZ for the expected type: {0}")]
     Ssz(#[from] libssz::DecodeError),
-    /// The text is not valid JSON of the type.
+    /// The text is not valid JSON for the expected type.
     #[error("invalid JSON for the expected type: {why}")]
     Json {
         /// The parser's message, with line and column.
         why: String,
     },
-    /// This version of the program lacks the fork's containers.
+    /// This release does not support the fork's containers.
     #[error(transparent)]
     UnsupportedFork(#[from] UnsupportedFork),
-    /// A block is said to have its proposer's own payload, which does not fit its fork or its bid.
+    /// A block is marked as having a payload built by its proposer, but the payload metadata does not match the block's fork or bid.
     #[error("the block does not match its payload metadata")]
     NotOwnPayload,
-    /// A value does not fit the sizes of the chain's preset.
+    /// A value exceeds a size limit of the chain's preset.
     #[error("{what} does not fit the {preset} preset")]
     OutOfRange {
-        /// What is too large.
+        /// A description of the value that is too large.
         what: &'static str,
-        /// The preset in force.
+        /// The preset whose limit was exceeded.
         preset: Preset,
     },
 }
@@ -46,50 +46,50 @@ pub enum SpecError {
         "the beacon node's config/spec is missing {key}; check that it is a beacon node and supports Electra"
     )]
     Missing {
-        /// The absent key.
+        /// The configuration key that is missing.
         key: String,
     },
-    /// A value cannot be read or lies outside what the specification allows.
+    /// A configuration value cannot be parsed, or is outside the range that the specification allows.
     #[error("the beacon node's config/spec has {key} = {value:?}, expected {expected}")]
     Malformed {
-        /// The key.
+        /// The configuration key with the invalid value.
         key: String,
-        /// The value, shortened.
+        /// The invalid value, truncated for display.
         value: String,
-        /// What is allowed.
+        /// A description of the allowed values.
         expected: &'static str,
     },
-    /// This program does not know the chain's preset.
+    /// The chain uses a preset that Phalanx does not support.
     #[error("the beacon node's PRESET_BASE: {0}")]
     UnknownPreset(#[from] crate::UnknownPreset),
-    /// The configuration names a preset but has other sizes, which would make hash tree roots wrong.
+    /// The configuration has sizes that differ from its declared preset, which would make hash tree roots wrong.
     #[error("the beacon node's config/spec has {key} = {theirs}, but the {preset} preset has {ours}")]
     PresetMismatch {
-        /// The key.
+        /// The configuration key whose value differs from the preset.
         key: &'static str,
-        /// The preset claimed.
+        /// The preset that the configuration declares.
         preset: Preset,
         /// The preset's value.
         ours: u64,
         /// The beacon node's value.
         theirs: u64,
     },
-    /// The configuration and the genesis answer belong to different chains.
+    /// The beacon node's configuration and genesis responses belong to different chains.
     #[error(
         "the beacon node's config/spec has genesis fork version {spec}, but its genesis endpoint returns {genesis}"
     )]
     GenesisMismatch {
-        /// `GENESIS_FORK_VERSION` of the configuration.
+        /// The `GENESIS_FORK_VERSION` in the configuration.
         spec: crate::Version,
-        /// `genesis_fork_version` of `/eth/v1/beacon/genesis`.
+        /// The `genesis_fork_version` returned by `/eth/v1/beacon/genesis`.
         genesis: crate::Version,
     },
     /// A fork is scheduled before its predecessor.
     #[error("the beacon node's config/spec schedules {fork} before {before}")]
     ForksOutOfOrder {
-        /// The fork that comes too early.
+        /// The fork that is scheduled too early.
         fork: Fork,
-        /// The fork it should follow.
+        /// The preceding fork, which should activate first.
         before: Fork,
     },
 }

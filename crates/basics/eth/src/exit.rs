@@ -1,4 +1,4 @@
-//! Voluntary exits.
+//! Voluntary exit messages, with which a validator stops validating.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ pub struct VoluntaryExit {
     pub validator_index: ValidatorIndex,
 }
 
-/// A signed exit. 112 bytes of SSZ.
+/// A signed voluntary exit. Its SSZ encoding is 112 bytes.
 #[derive(
     Clone,
     Copy,
@@ -49,6 +49,6 @@ pub struct VoluntaryExit {
 pub struct SignedVoluntaryExit {
     /// The exit.
     pub message: VoluntaryExit,
-    /// Signature over it, domain [`VoluntaryExit`](crate::DomainType::VoluntaryExit), which EIP-7044 ties to Capella.
+    /// The signature over `message`, in the [`VoluntaryExit`](crate::DomainType::VoluntaryExit) domain, which EIP-7044 pins to Capella.
     pub signature: SignatureBytes,
 }

@@ -1,4 +1,4 @@
-//! The forks of the beacon chain, in order.
+//! The beacon chain's forks, in order, and which of them this release supports.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,41 +9,41 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Fork {
-    /// The beacon chain at its start.
+    /// The original beacon chain.
     Phase0 = 0,
-    /// Sync committees.
+    /// Added sync committees.
     Altair,
     /// The merge.
     Bellatrix,
-    /// Withdrawals.
+    /// Added withdrawals.
     Capella,
-    /// Blobs.
+    /// Added blobs.
     Deneb,
-    /// Attestations without a committee in their data, execution requests.
+    /// Moved the committee index out of the attestation data, and added execution requests.
     Electra,
-    /// Cell proofs for blobs.
+    /// Added cell proofs for blobs.
     Fulu,
-    /// Payloads separate from blocks (EIP-7732), progressive containers (EIP-7688).
+    /// Separates payloads from blocks (EIP-7732), and adds progressive containers (EIP-7688).
     Gloas,
 }
 
-/// Containers of attestations, named after the fork that brought them.
+/// The attestation formats, each named after the fork that introduced it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AttestationForm {
-    /// Several committees in one (EIP-7549).
+    /// One attestation can cover several committees (EIP-7549).
     Electra,
-    /// The same bytes with another root (EIP-7688).
+    /// The same encoding as in Electra, but with a different hash tree root (EIP-7688).
     Gloas,
 }
 
-/// Containers of blocks, named after the fork that brought them.
+/// The block formats, each named after the fork that introduced it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BlockForm {
-    /// A proof for each blob.
+    /// Blocks are published with one proof per blob.
     Electra,
-    /// A proof for each cell of a blob.
+    /// Blocks are published with one proof per blob cell.
     Fulu,
-    /// The payload is separate (EIP-7732).
+    /// The payload is separate from the block (EIP-7732).
     Gloas,
 }
 
@@ -60,7 +60,7 @@ impl Fork {
         Fork::Gloas,
     ];
 
-    /// The number used in versioned encodings between nodes of a cluster.
+    /// Returns the number that identifies this fork in versioned messages between cluster nodes.
     pub fn number(self) -> u64 {
         self as u64
     }
@@ -70,7 +70,7 @@ impl Fork {
         Fork::ALL.into_iter().find(|fork| fork.number() == number)
     }
 
-    /// The name used in `Eth-Consensus-Version` and in `version` fields: `fulu`.
+    /// Returns the name used in the `Eth-Consensus-Version` header and in `version` fields, such as `fulu`.
     pub fn name(self) -> &'static str {
         match self {
             Fork::Phase0 => "phase0",
@@ -84,27 +84,27 @@ impl Fork {
         }
     }
 
-    /// Returns the fork if this version of the program can propose blocks in it. Check this wherever a block comes in:
-    /// [`Proposal`](crate::Proposal) may read blocks that the program cannot sign yet.
+    /// Returns the fork if this release can propose blocks in it. Check this wherever a block is received, because
+    /// [`Proposal`](crate::Proposal) may decode blocks that Phalanx cannot sign yet.
     ///
     /// # Errors
-    /// [`UnsupportedFork`]: the fork is too old to be needed, or newer than this version of the program.
+    /// [`UnsupportedFork`]: the fork is obsolete, or newer than this release.
     pub fn supported(self) -> Result<Fork, UnsupportedFork> {
         match self.blocks()? {
             BlockForm::Electra | BlockForm::Fulu | BlockForm::Gloas => self.with_aggregates(),
         }
     }
 
-    /// Returns the fork if this version of the program has its attestations and aggregates.
+    /// Returns the fork if this release supports its attestations and aggregates.
     ///
     /// # Errors
-    /// [`UnsupportedFork`]: they are too old to be needed, or newer than this version of the program.
+    /// [`UnsupportedFork`]: the fork's attestation format is obsolete, or newer than this release.
     pub fn with_aggregates(self) -> Result<Fork, UnsupportedFork> {
         self.attestations().map(|_| self)
     }
 
-    /// The number of values that `index` in attestation data may have. Since EIP-7549 it no longer names the committee
-    /// and is always 0. From Gloas on it may also be 1, which says that the block's payload was present (EIP-7732).
+    /// Returns how many values the `index` field of attestation data may have. Since EIP-7549 the field no longer identifies the committee
+    /// and is always 0. From Gloas on it may also be 1, which means that the block's payload was present (EIP-7732).
     pub fn attestation_indices(self) -> u64 {
         if self < Fork::Gloas { 1 } else { 2 }
     }
@@ -132,12 +132,12 @@ impl Fork {
         }
     }
 
-    /// Whether the due times are those of the `…_GLOAS` keys.
+    /// Whether this fork uses the earlier duty due times, which are set by the `…_GLOAS` configuration keys.
     pub(crate) fn is_due_early(self) -> bool {
         self >= Fork::Gloas
     }
 
-    /// Whether the fork's blocks are newer than all that this version of the program can sign.
+    /// Whether this fork is newer than the latest fork whose blocks this release can sign.
     pub fn has_newer_blocks(self) -> bool {
         let mut newer = Fork::ALL.into_iter().rev().take_while(|fork| fork.supported().is_err());
         newer.any(|fork| fork == self)
@@ -148,15 +148,15 @@ impl Fork {
     }
 }
 
-/// A fork is not built into this version of the program, or not all of it that is asked for.
+/// The error for a fork that this release does not support, either entirely or for the requested operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("fork {fork} is not supported by this version of Phalanx")]
 pub struct UnsupportedFork {
-    /// The fork asked for.
+    /// The unsupported fork.
     pub fork: Fork,
 }
 
-/// An unknown fork name or number: a typing error, or a fork newer than this version of the program.
+/// The error for an unknown fork name or number, which is either a typo or a fork newer than this release.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown fork {fork}; this version of Phalanx supports {} to {}", Fork::ALL[0], Fork::ALL[Fork::ALL.len() - 1])]
 pub struct UnknownFork {
@@ -175,7 +175,7 @@ impl TryFrom<u64> for Fork {
 impl FromStr for Fork {
     type Err = UnknownFork;
 
-    /// Reads a name in any case.
+    /// Parses a fork name, ignoring case.
     fn from_str(text: &str) -> Result<Fork, UnknownFork> {
         Fork::ALL.into_iter().find(|fork| fork.name().eq_ignore_ascii_case(text)).ok_or_else(|| {
             let name: String = text.chars().take(32).collect();

@@ -1,4 +1,4 @@
-//! The gas limits that a network recommends from certain epochs on (`GAS_LIMIT_SCHEDULE`, EIP-8261).
+//! A network's schedule of recommended gas limits by epoch (`GAS_LIMIT_SCHEDULE`, EIP-8261).
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,20 +7,20 @@ use serde_json::Value;
 
 use crate::Epoch;
 
-/// The scheduled gas limits that are followed. The schedule is a beacon node's word, so it is bounded: no network goes back
-/// below the limit of 2021, and none is near fifty times that of 2026.
+/// The range in which a scheduled gas limit is accepted, since the schedule comes from an untrusted beacon node. No network will go back
+/// below the 2021 limit, and none is near fifty times the 2026 limit.
 pub const PLAUSIBLE_GAS_LIMITS: RangeInclusive<u64> = 30_000_000..=3_000_000_000;
 
-/// The most entries of a schedule.
+/// The maximum number of entries in a gas limit schedule.
 const MAX_ENTRIES: usize = 256;
 
-/// The recommended gas limits, each by its first epoch.
+/// The recommended gas limits, keyed by the epoch at which each takes effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GasLimitSchedule(pub BTreeMap<Epoch, u64>);
 
 impl GasLimitSchedule {
-    /// Reads the schedule from a beacon node's answer to `/eth/v1/config/spec`. It is only advice, so one that is missing,
-    /// malformed or too long counts as empty and does not make the beacon node unusable.
+    /// Reads the schedule from a beacon node's `/eth/v1/config/spec` response. The schedule is only advisory, so one that is missing,
+    /// malformed or too long is treated as empty and does not make the beacon node unusable.
     pub fn from_api(spec: &BTreeMap<String, Value>) -> GasLimitSchedule {
         let number = |value: &Value| value.as_u64().or_else(|| value.as_str()?.parse().ok());
         let entry =
@@ -30,8 +30,8 @@ impl GasLimitSchedule {
         GasLimitSchedule(entries.and_then(|entries| entries.iter().map(entry).collect()).unwrap_or_default())
     }
 
-    /// The gas limit that is scheduled for an epoch. There is none before the first entry, and none where the entry is not
-    /// among the [`PLAUSIBLE_GAS_LIMITS`].
+    /// Returns the gas limit scheduled for `epoch`. Returns `None` before the first entry, or if the entry is outside
+    /// [`PLAUSIBLE_GAS_LIMITS`].
     pub fn at(&self, epoch: Epoch) -> Option<u64> {
         let (_, limit) = self.0.range(..=epoch).next_back()?;
         PLAUSIBLE_GAS_LIMITS.contains(limit).then_some(*limit)

@@ -1,11 +1,11 @@
-//! Block headers.
+//! Beacon block headers, signed and unsigned.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
 
 use crate::{Root, SignatureBytes, Slot, ValidatorIndex};
 
-/// A block header: the block with the root of its body. Its hash tree root is that of the block.
+/// A block with its body replaced by the body's root. The header has the same hash tree root as the block.
 #[derive(
     Clone,
     Copy,
@@ -27,11 +27,11 @@ pub struct BeaconBlockHeader {
     pub slot: Slot,
     /// The proposer.
     pub proposer_index: ValidatorIndex,
-    /// Root of the block it builds on.
+    /// The parent block's root.
     pub parent_root: Root,
-    /// Root of the beacon state after it.
+    /// The beacon state root after this block.
     pub state_root: Root,
-    /// Root of its body.
+    /// The hash tree root of the block's body.
     pub body_root: Root,
 }
 
@@ -55,6 +55,6 @@ pub struct BeaconBlockHeader {
 pub struct SignedBeaconBlockHeader {
     /// The header.
     pub message: BeaconBlockHeader,
-    /// Signature over it, domain [`BeaconProposer`](crate::DomainType::BeaconProposer) of the slot's epoch.
+    /// The proposer's signature over the header, in the [`BeaconProposer`](crate::DomainType::BeaconProposer) domain of the slot's epoch.
     pub signature: SignatureBytes,
 }

@@ -1,9 +1,9 @@
-//! Types and rules of the beacon chain: containers, forks, domains and a chain's configuration.
+//! Beacon chain types and rules: containers, forks, signature domains and the chain configuration.
 //!
 //! ```text
-//!   primitives ── Slot, Epoch, Root, PublicKeyBytes, …        numbers and byte strings with names
+//!   primitives ── Slot, Epoch, Root, PublicKeyBytes, …        newtypes for numbers and byte strings
 //!       │
-//!   Fork, Preset ──► Spec ──► fork_at, due times, domain      one chain's configuration, checked
+//!   Fork, Preset ──► Spec ──► fork_at, due times, domain      one chain's validated configuration
 //!       │                                      │
 //!       │                                      └──► signing_root(object root, domain): what BLS signs
 //!       │                                                             ▲
@@ -13,13 +13,12 @@
 //!       sizes by preset and fork        preset and fork hidden
 //! ```
 //!
-//! Every container has SSZ and a root ([`Container`]) and the Beacon API's JSON (serde).
+//! Every container has an SSZ encoding and a root ([`Container`]), and a Beacon API JSON encoding (serde).
 //!
-//! **Never here:** keys and signing (`bls`), rules of consent (`slashing`), endpoints (`beacon`), clocks, sockets,
-//! files.
+//! **Never here:** keys and signing (`bls`), rules for what may be signed (`slashing`), endpoints (`beacon`), clocks, sockets, files.
 //!
-//! **Terms.** A *root* is a hash tree root. A *domain* separates signatures by purpose, chain and fork. A *preset* is a
-//! set of sizes fixed at compile time.
+//! **Glossary.** A *root* is a hash tree root. A *domain* separates signatures by purpose, chain and fork. A *preset* is a set of sizes
+//! fixed at compile time.
 //!
 //! **Read next:** [`spec`], [`container`], [`attestation`], [`proposal`], [`containers`].
 

@@ -1,13 +1,13 @@
-//! Types that hide the preset of a container whose sizes depend on it.
+//! Helpers for wrapping the mainnet and minimal versions of a container in one type, so that callers need not be generic over the preset.
 
-/// A container with the sizes of one of the two presets.
+/// Either the mainnet or the minimal version of a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OfPreset<A, B> {
     Mainnet(A),
     Minimal(B),
 }
 
-/// Evaluates an expression on the container inside.
+/// Evaluates an expression on the container inside an `OfPreset`, whichever preset it has.
 macro_rules! either {
     ($container:expr, $inner:ident => $result:expr) => {
         match $container {
@@ -17,7 +17,7 @@ macro_rules! either {
     };
 }
 
-/// Defines a type that hides the preset of a container, with the methods of [`Container`].
+/// Defines a wrapper type that holds a container of either preset, and has the methods of [`Container`].
 macro_rules! of_preset {
     ($(#[$doc:meta])* $name:ident = $module:ident) => {
         $(#[$doc])*
@@ -54,12 +54,12 @@ macro_rules! of_preset {
                 }))
             }
 
-            /// The SSZ.
+            /// Encodes the container as SSZ.
             pub fn to_ssz(&self) -> Vec<u8> {
                 either!(&self.0, inner => $crate::Container::to_ssz(inner))
             }
 
-            /// The Beacon API's JSON.
+            /// Encodes the container as Beacon API JSON.
             pub fn to_json(&self) -> Vec<u8> {
                 either!(&self.0, inner => serde_json::to_vec(inner).expect("containers are always writable"))
             }
@@ -69,7 +69,7 @@ macro_rules! of_preset {
                 either!(&self.0, inner => $crate::Container::root(inner))
             }
 
-            /// Bytes of every value's SSZ; `None` when they vary.
+            /// Returns the size of the type's SSZ encoding in bytes, or `None` if the size is variable.
             pub fn ssz_size(preset: $crate::Preset) -> Option<usize> {
                 use $crate::Container;
                 match preset {
@@ -78,7 +78,7 @@ macro_rules! of_preset {
                 }
             }
 
-            /// The preset of its sizes.
+            /// Returns the preset that determines the container's sizes.
             pub fn preset(&self) -> $crate::Preset {
                 match &self.0 {
                     $crate::of_preset::OfPreset::Mainnet(_) => $crate::Preset::Mainnet,

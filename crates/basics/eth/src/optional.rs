@@ -1,12 +1,13 @@
-//! Reads optional fields of other programs' JSON. Some leave such a field out and others write `null`, and both mean its default.
+//! Serde helpers for optional fields in other programs' JSON. Some programs omit such a field and others write `null`. Both mean the
+//! default value.
 //!
-//! `#[serde(default)]` alone covers only the first, so `cargo xtask tidy` asks for one of these beside it.
+//! `#[serde(default)]` alone handles only an omitted field, so `cargo xtask tidy` requires one of these helpers alongside it.
 
 use serde::{Deserialize, Deserializer};
 
 use crate::Slot;
 
-/// For `#[serde(default, deserialize_with = "eth::optional::or_default")]`.
+/// Deserializes `null` as the type's default value. Use it with `#[serde(default, deserialize_with = "eth::optional::or_default")]`.
 ///
 /// # Errors
 /// The value is neither `null` nor of the field's type.
@@ -16,10 +17,10 @@ pub fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
-/// The same for a number that the Beacon API writes in quotes.
+/// Deserializes a number that the Beacon API writes in quotes, treating `null` as zero.
 ///
 /// # Errors
-/// The value is neither `null` nor a number of 64 bits.
+/// The value is neither `null` nor a 64-bit number.
 pub fn or_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     or_default(deserializer).map(|Slot(number)| number)
 }

@@ -1,11 +1,12 @@
-//! Votes of the payload timeliness committee: whether a block's payload came in time (Gloas).
+//! Payload attestations, with which the payload timeliness committee reports whether a block's payload arrived in time (Gloas).
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
 
 use crate::{Root, SignatureBytes, Slot, ValidatorIndex};
 
-/// What a member signs, domain [`PtcAttester`](crate::DomainType::PtcAttester) of the slot's epoch. 42 bytes of SSZ.
+/// The data that a payload timeliness committee member signs, in the [`PtcAttester`](crate::DomainType::PtcAttester) domain of the slot's
+/// epoch. Its SSZ encoding is 42 bytes.
 #[derive(
     Clone,
     Copy,
@@ -23,17 +24,17 @@ use crate::{Root, SignatureBytes, Slot, ValidatorIndex};
     Deserialize,
 )]
 pub struct PayloadAttestationData {
-    /// The slot's block. A member that saw none does not vote.
+    /// The root of the slot's block. A committee member that saw no block does not attest.
     pub beacon_block_root: Root,
     /// The slot.
     pub slot: Slot,
-    /// Whether the block's payload came before [`Spec::payload_due_ns`](crate::Spec::payload_due_ns).
+    /// Whether the block's payload arrived before [`Spec::payload_due_ns`](crate::Spec::payload_due_ns).
     pub payload_present: bool,
-    /// Whether its blobs are available.
+    /// Whether the payload's blobs are available.
     pub blob_data_available: bool,
 }
 
-/// One member's vote. 146 bytes of SSZ.
+/// One committee member's signed payload attestation. Its SSZ encoding is 146 bytes.
 #[derive(
     Clone,
     Copy,
@@ -51,10 +52,10 @@ pub struct PayloadAttestationData {
     Deserialize,
 )]
 pub struct PayloadAttestationMessage {
-    /// The member.
+    /// The attesting committee member.
     pub validator_index: ValidatorIndex,
-    /// The vote.
+    /// The payload attestation data that was signed.
     pub data: PayloadAttestationData,
-    /// Signature over it.
+    /// The member's signature over `data`.
     pub signature: SignatureBytes,
 }

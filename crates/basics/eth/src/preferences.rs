@@ -1,4 +1,4 @@
-//! What a proposer asks of builders before its slot (Gloas).
+//! The preferences that a proposer publishes to builders ahead of its slot (Gloas).
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use crate::primitives::quoted_u64;
 use crate::{Address, Root, SignatureBytes, Slot, ValidatorIndex};
 
-/// The wishes of one validator for one slot. Without them it gets no bids but those of builders it asks itself.
+/// A validator's fee recipient and gas limit for one proposal slot. Without these preferences, it only gets bids from builders that it
+/// queries directly.
 #[derive(
     Clone,
     Copy,
@@ -24,20 +25,20 @@ use crate::{Address, Root, SignatureBytes, Slot, ValidatorIndex};
     Deserialize,
 )]
 pub struct ProposerPreferences {
-    /// The block on which the assignment of proposers in the slot's epoch depends.
+    /// The root of the block that determines the proposer assignments for the slot's epoch.
     pub dependent_root: Root,
     /// The slot to propose in.
     pub proposal_slot: Slot,
     /// The proposer.
     pub validator_index: ValidatorIndex,
-    /// Where the payment goes.
+    /// The address that receives the builder's payment.
     pub fee_recipient: Address,
-    /// The gas limit wanted.
+    /// The proposer's preferred gas limit.
     #[serde(with = "quoted_u64")]
     pub target_gas_limit: u64,
 }
 
-/// Signed preferences. 172 bytes of SSZ.
+/// Proposer preferences with the proposer's signature. The SSZ encoding is 172 bytes.
 #[derive(
     Clone,
     Copy,
@@ -57,7 +58,7 @@ pub struct ProposerPreferences {
 pub struct SignedProposerPreferences {
     /// The preferences.
     pub message: ProposerPreferences,
-    /// Signature over them, domain [`ProposerPreferences`](crate::DomainType::ProposerPreferences) of the proposal
-    /// slot's epoch.
+    /// The signature over `message`, in the [`ProposerPreferences`](crate::DomainType::ProposerPreferences) domain of the proposal slot's
+    /// epoch.
     pub signature: SignatureBytes,
 }

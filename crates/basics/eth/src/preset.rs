@@ -1,13 +1,13 @@
-//! The compile-time sizes of a chain.
+//! The mainnet and minimal presets, which fix a chain's sizes at compile time.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// `SYNC_COMMITTEE_SUBNET_COUNT`: the parts of the sync committee, in every preset.
+/// `SYNC_COMMITTEE_SUBNET_COUNT`: the number of sync subcommittees, which is the same in every preset.
 pub const SYNC_SUBCOMMITTEES: u64 = 4;
 
-/// A set of sizes fixed at compile time, named by `PRESET_BASE` in a chain's configuration. They decide SSZ limits,
-/// and so hash tree roots.
+/// A set of sizes fixed at compile time, selected by `PRESET_BASE` in a chain's configuration. The sizes determine SSZ limits, and
+/// therefore hash tree roots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Preset {
     /// Mainnet and every public test network.
@@ -20,7 +20,7 @@ impl Preset {
     /// Every preset.
     pub const ALL: [Preset; 2] = [Preset::Mainnet, Preset::Minimal];
 
-    /// The name in `PRESET_BASE`: `mainnet`.
+    /// Returns the name used in `PRESET_BASE`, such as `mainnet`.
     pub fn name(self) -> &'static str {
         match self {
             Preset::Mainnet => "mainnet",
@@ -38,22 +38,22 @@ impl Preset {
         self.choose(256, 8)
     }
 
-    /// `SYNC_COMMITTEE_SIZE`, validators in a sync committee.
+    /// Returns `SYNC_COMMITTEE_SIZE`, the number of validators in a sync committee.
     pub fn sync_committee_size(self) -> u64 {
         self.choose(512, 32)
     }
 
-    /// Validators in each of the sync committee's subcommittees.
+    /// Returns the number of validators in each sync subcommittee.
     pub fn sync_subcommittee_size(self) -> u64 {
         self.sync_committee_size() / SYNC_SUBCOMMITTEES
     }
 
-    /// `MAX_COMMITTEES_PER_SLOT`, attestation committees in a slot at most.
+    /// Returns `MAX_COMMITTEES_PER_SLOT`, the maximum number of attestation committees in a slot.
     pub fn committees_per_slot(self) -> u64 {
         self.choose(64, 4)
     }
 
-    /// `MAX_VALIDATORS_PER_COMMITTEE`, validators in an attestation committee at most.
+    /// Returns `MAX_VALIDATORS_PER_COMMITTEE`, the maximum size of an attestation committee.
     pub fn validators_per_committee(self) -> u64 {
         2048
     }
@@ -63,7 +63,7 @@ impl Preset {
         self.choose(16, 4)
     }
 
-    /// `SLOT_DURATION_MS` of the configuration that goes with the preset by default; chains may differ.
+    /// Returns `SLOT_DURATION_MS` from the preset's default configuration. A chain may use a different value.
     pub fn default_slot_duration_ms(self) -> u64 {
         self.choose(12_000, 6_000)
     }
@@ -76,7 +76,7 @@ impl Preset {
     }
 }
 
-/// The program does not know this preset.
+/// The error for an unrecognised preset name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown preset {name:?}; expected mainnet or minimal")]
 pub struct UnknownPreset {

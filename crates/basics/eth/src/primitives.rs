@@ -1,8 +1,7 @@
-//! Numbers and byte strings, each with a type of its own.
+//! Newtypes for the beacon chain's numbers and byte strings.
 //!
-//! Every number is its own type, so that an epoch can never be passed for a slot. JSON is the Beacon API's:
-//! integers as quoted decimals, bytes as `0x` and lower-case hex (any case is accepted). SSZ is that of the
-//! wrapped value.
+//! Each kind of number has its own type, so that an epoch can never be passed as a slot. JSON follows the Beacon API: integers are quoted
+//! decimals, and bytes are `0x`-prefixed lower-case hex (parsing accepts any case). The SSZ encoding is that of the wrapped value.
 
 mod byte_string;
 mod number;

@@ -1,4 +1,4 @@
-//! A block to be signed, of any fork and preset.
+//! A block proposal type that hides the fork and preset, so that other crates can handle all blocks alike.
 
 mod blinding;
 mod blobs;
@@ -22,13 +22,13 @@ use crate::{
     Slot, UnsupportedFork, ValidatorIndex,
 };
 
-/// A block to be signed: full, with its blobs (`BlockContents`), or blinded. Holds the SSZ, which was validated once.
-/// Cheap to clone.
+/// An unsigned block, either full with its blobs (`BlockContents`) or blinded. It stores the SSZ bytes, which are validated once, and is
+/// cheap to clone.
 ///
-/// A block of Gloas never has its payload. It is full with the payload that its proposer built beside it, and blinded
-/// (`BeaconBlock`) if a builder has the payload.
+/// A Gloas block never contains its payload. A Gloas proposal is full if the proposer's self-built payload accompanies the block, and
+/// blinded (just the `BeaconBlock`) if a builder has the payload.
 ///
-/// A block of any fork can also be [blinded by the node that built it](Proposal::blind), which then holds the payload.
+/// In any fork, a block can also be [blinded by the node that built it](Proposal::blind), which then holds the payload.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     form: Form,
@@ -38,78 +38,78 @@ pub struct Proposal {
     is_payload_held: bool,
 }
 
-/// A proposal and the proposer's signature, which is not verified here. From Gloas on it is the block alone: the payload
-/// beside it is signed and published on its own, see [`Proposal::own_payload`].
+/// A proposal with the proposer's signature, which is not verified here. From Gloas on it contains only the block, because the payload is
+/// signed and published separately. See [`Proposal::own_payload`].
 #[derive(Clone, PartialEq, Eq)]
 pub struct SignedProposal {
     proposal: Proposal,
     signature: SignatureBytes,
 }
 
-/// The fields of a block that the program reads before it signs.
+/// The fields of a block that the node reads before it signs the block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProposalParts {
-    /// The block's header, which has the block's root.
+    /// The block's header, whose root is the block root.
     pub header: BeaconBlockHeader,
-    /// The proposer's contribution to the chain's randomness.
+    /// The proposer's RANDAO reveal, which contributes to the chain's randomness.
     pub randao_reveal: SignatureBytes,
     /// The graffiti.
     pub graffiti: Graffiti,
-    /// Where the payload's fees go; if a builder has the payload of a block of Gloas, where it pays.
+    /// The address that receives the payload's fees. For a Gloas block with a builder's payload, this is the address that the builder pays.
     pub fee_recipient: Address,
     /// Whether the proposer built the payload itself and has to sign it too (Gloas).
     pub is_self_built: bool,
-    /// Whether the payload that the block promises can be published. Before Gloas it is part of the block.
+    /// Whether the payload that the block commits to can be published. Always true before Gloas, where the payload is part of the block.
     pub has_payload: bool,
-    /// Whether the payload beside the block has blobs that are not there (Gloas).
+    /// Whether the blobs of the accompanying payload are missing from this proposal (Gloas).
     pub lacks_blobs: bool,
-    /// Root of the payload beside the block (Gloas).
+    /// The root of the payload envelope that accompanies a self-built block (Gloas).
     pub own_payload_root: Option<Root>,
     /// Root of the payload's transactions (before Gloas).
     pub transactions_root: Option<Root>,
-    /// Whether there are as many blobs and proofs as the block's commitments need.
+    /// Whether the numbers of blobs and proofs match the block's blob commitments.
     pub blobs_fit: bool,
-    /// Whether the payload is here and has no transactions.
+    /// Whether the payload is known to have no transactions.
     pub is_payload_empty: bool,
-    /// The bid, if a builder has made it (Gloas).
+    /// The block's bid, if it came from a builder (Gloas).
     pub builder_bid: Option<BuilderBid>,
-    /// The payload on which the block's own payload builds (Gloas).
+    /// The hash of the execution payload that this block's payload builds on (Gloas).
     pub parent_payload: Option<Hash32>,
 }
 
-/// What a builder offers for a block, and the signature that shows who has offered it (Gloas).
+/// A builder's offered payment for a block, with the signature that identifies the builder (Gloas).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BuilderBid {
-    /// What the chain takes from the builder's stake for the proposer, in Gwei.
+    /// The amount that the chain transfers from the builder's stake to the proposer, in Gwei.
     pub value_gwei: u64,
     /// What the builder promises to pay inside the payload, in Gwei. The chain does not enforce it.
     pub promised_gwei: u64,
     /// The root of the bid's message.
     pub root: Root,
-    /// The builder's signature of that root, in the domain [`BeaconBuilder`](crate::DomainType::BeaconBuilder).
+    /// The builder's signature over the bid's root, in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain.
     pub signature: SignatureBytes,
 }
 
 /// `CELLS_PER_EXT_BLOB`: from Fulu on, each blob has a proof for each of its cells (EIP-7594).
 pub(crate) const CELLS_PER_BLOB: usize = 128;
 
-/// Whether each commitment has one blob and so many proofs.
+/// Whether there is exactly one blob, and `proofs_per_blob` proofs, for each commitment.
 pub(crate) fn blobs_fit(commitments: usize, blobs: usize, proofs: usize, proofs_per_blob: usize) -> bool {
     blobs == commitments && proofs == commitments * proofs_per_blob
 }
 
-/// A container in which a proposal comes: `BlockContents` or `BlindedBeaconBlock` of a fork and preset.
+/// A container that can hold a proposal, such as the `BlockContents` or `BlindedBeaconBlock` of one fork and preset.
 pub trait ProposalContainer: Container + Serialize + DeserializeOwned {
-    /// The same with a signature.
+    /// The signed version of this container.
     type Signed: Container + Serialize + DeserializeOwned;
-    /// The preset of its sizes.
+    /// The preset that determines this container's sizes.
     const PRESET: Preset;
-    /// The forks that use it.
+    /// The forks that use this container.
     const FORKS: &'static [Fork];
-    /// Whether the payload's transactions are left out.
+    /// Whether this container omits the payload's transactions.
     const BLINDED: bool;
 
-    /// The fields that the program reads before it signs.
+    /// Extracts the fields that the node reads before it signs the block.
     fn parts(&self) -> ProposalParts;
 
     /// Checks the container's SSZ, and returns the same fields as [`ProposalContainer::parts`].
@@ -121,7 +121,7 @@ pub trait ProposalContainer: Container + Serialize + DeserializeOwned {
     }
 }
 
-/// The container type of a proposal's bytes.
+/// Identifies which container type a proposal's bytes encode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Form {
     preset: Preset,
@@ -130,17 +130,17 @@ struct Form {
 }
 
 impl Form {
-    /// The form with a signature: a block of Gloas is published without its payload.
+    /// Returns the form of the signed proposal. In Gloas this is always the blinded form, because a block is published without its payload.
     fn signed(self) -> Form {
         Form { blinded: self.blinded || self.fork.blocks() == Ok(BlockForm::Gloas), ..self }
     }
 }
 
 impl Proposal {
-    /// Makes a proposal from a container of a fork that uses it.
+    /// Creates a proposal for `fork` from one of that fork's containers.
     ///
     /// # Errors
-    /// [`DecodeError::UnsupportedFork`]: the fork uses other containers.
+    /// [`DecodeError::UnsupportedFork`]: the fork does not use this container type.
     pub fn new<C: ProposalContainer>(fork: Fork, container: &C) -> Result<Proposal, DecodeError> {
         if !C::FORKS.contains(&fork) {
             return Err(UnsupportedFork { fork }.into());
@@ -149,18 +149,19 @@ impl Proposal {
         Ok(Proposal::sound(form, container.to_ssz(), container.parts()))
     }
 
-    /// Decodes SSZ: `BlockContents`, or `BlindedBeaconBlock` (of Gloas `BeaconBlock`) when `blinded`.
+    /// Decodes a proposal from SSZ. The container is `BlockContents`, or if `blinded` is set, `BlindedBeaconBlock` (`BeaconBlock` in
+    /// Gloas).
     ///
     /// # Errors
-    /// The bytes are invalid, or this version of the program lacks the fork's blocks.
+    /// The bytes are invalid, or this release does not support the fork's blocks.
     pub fn from_ssz(preset: Preset, fork: Fork, blinded: bool, ssz: &[u8]) -> Result<Proposal, DecodeError> {
         Proposal::from_shared_ssz(preset, fork, blinded, Bytes::copy_from_slice(ssz))
     }
 
-    /// Does the same as [`Proposal::from_ssz`], but keeps the given bytes instead of a copy.
+    /// Like [`Proposal::from_ssz`], but takes ownership of the bytes instead of copying them.
     ///
     /// # Errors
-    /// The bytes are invalid, or this version of the program lacks the fork's blocks.
+    /// The bytes are invalid, or this release does not support the fork's blocks.
     pub fn from_shared_ssz(
         preset: Preset,
         fork: Fork,
@@ -172,10 +173,10 @@ impl Proposal {
         Ok(Proposal::sound(form, ssz, parts))
     }
 
-    /// Decodes the Beacon API's JSON of the same containers.
+    /// Decodes a proposal from Beacon API JSON. Expects the same containers as `from_ssz`.
     ///
     /// # Errors
-    /// The text is invalid, or this version of the program lacks the fork's blocks.
+    /// The JSON is invalid, or this release does not support the fork's blocks.
     pub fn from_json(
         preset: Preset,
         fork: Fork,
@@ -187,17 +188,17 @@ impl Proposal {
         Ok(Proposal::sound(form, ssz, parts))
     }
 
-    /// The SSZ.
+    /// Returns the proposal's SSZ bytes.
     pub fn to_ssz(&self) -> &[u8] {
         &self.ssz
     }
 
-    /// The Beacon API's JSON.
+    /// Encodes the proposal as Beacon API JSON.
     pub fn to_json(&self) -> Vec<u8> {
         (self.layout().to_json)(&self.ssz).expect("the SSZ was decoded when the proposal was made")
     }
 
-    /// The preset of the containers' sizes.
+    /// Returns the preset that determines the block's sizes.
     pub fn preset(&self) -> Preset {
         self.form.preset
     }
@@ -207,7 +208,7 @@ impl Proposal {
         self.form.fork
     }
 
-    /// Whether the payload's transactions are left out.
+    /// Whether the block is blinded, which means that it omits the payload's transactions.
     pub fn blinded(&self) -> bool {
         self.form.blinded
     }
@@ -227,7 +228,8 @@ impl Proposal {
         self.parts.header.parent_root
     }
 
-    /// Root of the `BeaconBlock`, the object that is signed; a blinded block has the root of the full one.
+    /// Returns the root of the `BeaconBlock`, which is the object that the proposer signs. A blinded block has the same root as the full
+    /// block.
     pub fn block_root(&self) -> Root {
         self.block_root
     }
@@ -237,12 +239,12 @@ impl Proposal {
         &self.parts.header
     }
 
-    /// The proposer's contribution to the chain's randomness.
+    /// Returns the proposer's RANDAO reveal, which contributes to the chain's randomness.
     pub fn randao_reveal(&self) -> SignatureBytes {
         self.parts.randao_reveal
     }
 
-    /// Where the payload's fees go.
+    /// Returns the address that receives the payload's fees.
     pub fn fee_recipient(&self) -> Address {
         self.parts.fee_recipient
     }
@@ -252,40 +254,44 @@ impl Proposal {
         self.parts.is_self_built
     }
 
-    /// Whether the payload that the block promises can be published (Gloas): it is beside the block, or a builder has it.
-    /// Before Gloas it is part of the block.
+    /// Whether the payload that the block commits to can be published. In Gloas, the payload must accompany the block or be held by a
+    /// builder. Before Gloas, it is part of the block.
     pub fn has_payload(&self) -> bool {
         self.parts.has_payload
     }
 
-    /// Whether there are as many blobs and proofs as the block's commitments need. Their content is not verified. A builder
-    /// keeps the blobs of its payload, and from Gloas on they may stay with the node whose beacon node built them.
+    /// Whether the numbers of blobs and proofs match the block's blob commitments. Their content is not verified.
+    ///
+    /// The blobs may also be absent: a builder keeps the blobs of its payload, and from Gloas on they may stay with the node whose beacon
+    /// node built them.
     pub fn blobs_fit(&self) -> bool {
         self.parts.blobs_fit
     }
 
-    /// Whether the payload is here and has no transactions, so that it pays nothing.
+    /// Whether the payload is known to have no transactions, and so pays no fees.
     pub fn is_payload_empty(&self) -> bool {
         self.parts.is_payload_empty
     }
 
-    /// What the chain takes from a builder for the proposer, in Gwei, if the block has a builder's bid (Gloas). A payment that
-    /// the builder only promises is not counted.
+    /// Returns the amount that the chain transfers from the builder to the proposer, in Gwei, if the block has a builder's bid (Gloas). A
+    /// payment that the builder only promises is not counted.
     pub fn bid_gwei(&self) -> Option<u64> {
         self.parts.builder_bid.map(|bid| bid.value_gwei)
     }
 
-    /// The bid, if a builder has made it (Gloas).
+    /// Returns the block's bid, if it came from a builder (Gloas).
     pub fn builder_bid(&self) -> Option<&BuilderBid> {
         self.parts.builder_bid.as_ref()
     }
 
-    /// The payload on which the block's own payload builds (Gloas). That is the payload of the parent block, unless the block drops it.
+    /// Returns the hash of the execution payload that this block's payload builds on (Gloas). That is the parent block's payload, unless
+    /// this block skips it.
     pub fn parent_payload(&self) -> Option<Hash32> {
         self.parts.parent_payload
     }
 
-    /// The same without the blobs of the payload beside the block, which are not signed (Gloas). They are most of its bytes.
+    /// Returns this proposal without the blobs of its accompanying payload (Gloas). The blobs are not signed, and make up most of the
+    /// proposal's size.
     pub fn without_blobs(&self) -> Proposal {
         if !self.has_envelope() {
             return self.clone();
@@ -294,7 +300,7 @@ impl Proposal {
             .expect("a part of what was decoded when the proposal was made")
     }
 
-    /// The payload that the proposer has to sign too: of a full block since Gloas.
+    /// Returns the self-built payload, which the proposer has to sign separately. Only a full proposal has one, and only from Gloas on.
     pub fn own_payload(&self) -> Option<OwnPayload> {
         if !self.has_envelope() {
             return None;
@@ -302,7 +308,8 @@ impl Proposal {
         self.parts.own_payload_root.map(|root| OwnPayload::of(self, root))
     }
 
-    /// Root of that payload's envelope, the object that is signed. It is also known if another node holds the payload.
+    /// Returns the root of the self-built payload's envelope, which is the object that the proposer signs. The root is known even if
+    /// another node holds the payload.
     pub fn own_payload_root(&self) -> Option<Root> {
         self.parts.own_payload_root
     }
@@ -312,14 +319,14 @@ impl Proposal {
         self.parts.graffiti
     }
 
-    /// The proposal with a signature over [`Proposal::block_root`], domain
-    /// [`BeaconProposer`](crate::DomainType::BeaconProposer) of the slot's epoch.
+    /// Attaches a signature over [`Proposal::block_root`], in the [`BeaconProposer`](crate::DomainType::BeaconProposer) domain of the
+    /// slot's epoch.
     pub fn sign(self, signature: SignatureBytes) -> SignedProposal {
         SignedProposal { proposal: self.without_payload(), signature }
     }
 
-    /// Returns this proposal with the signature in `ssz`, if `ssz` is this proposal with a signature. Saves decoding
-    /// and hashing when peers send their signatures on a known proposal.
+    /// Returns the signed proposal if `ssz` encodes exactly this proposal plus a signature. This avoids decoding and hashing when peers
+    /// send their signatures for a known proposal.
     pub fn recognise_signed(&self, ssz: &[u8]) -> Option<SignedProposal> {
         let proposal = self.clone().without_payload();
         let (unsigned, signature) = envelope::open(proposal.form.blinded, ssz).ok()?;
@@ -329,8 +336,8 @@ impl Proposal {
         Some(SignedProposal { proposal, signature })
     }
 
-    /// What the proposer's signature is published with: since Gloas the block without the payload beside it. Of a block whose payload a
-    /// node holds, it is the plain blinded block, as a validator client returns it.
+    /// Returns the proposal in the form that is published with the proposer's signature. From Gloas on, that is the block without its
+    /// accompanying payload. If a node holds the payload, it is the plain blinded block, as a validator client returns it.
     pub fn without_payload(self) -> Proposal {
         if self.is_payload_held {
             return Proposal::from_ssz(self.preset(), self.fork(), true, &self.ssz)
@@ -343,7 +350,7 @@ impl Proposal {
             .expect("a part of what was decoded when the proposal was made")
     }
 
-    /// Whether the bytes have a payload beside the block (Gloas).
+    /// Whether the proposal's bytes include a payload envelope alongside the block (Gloas).
     fn has_envelope(&self) -> bool {
         self.parts.own_payload_root.is_some() && !self.is_payload_held
     }
@@ -358,11 +365,11 @@ impl Proposal {
 }
 
 impl SignedProposal {
-    /// Decodes SSZ: `SignedBlockContents`, or `SignedBlindedBeaconBlock` when `blinded`; of Gloas always
-    /// `SignedBeaconBlock`.
+    /// Decodes a signed proposal from SSZ. The container is `SignedBlockContents`, or `SignedBlindedBeaconBlock` if `blinded` is set. In
+    /// Gloas it is always `SignedBeaconBlock`.
     ///
     /// # Errors
-    /// The bytes are invalid, or this version of the program lacks the fork's blocks.
+    /// The bytes are invalid, or this release does not support the fork's blocks.
     pub fn from_ssz(
         preset: Preset,
         fork: Fork,
@@ -375,10 +382,10 @@ impl SignedProposal {
         Ok(Proposal::from_shared_ssz(preset, fork, form.blinded, unsigned.into())?.sign(signature))
     }
 
-    /// Decodes the Beacon API's JSON of the same containers.
+    /// Decodes a signed proposal from Beacon API JSON. Expects the same containers as `from_ssz`.
     ///
     /// # Errors
-    /// The text is invalid, or this version of the program lacks the fork's blocks.
+    /// The JSON is invalid, or this release does not support the fork's blocks.
     pub fn from_json(
         preset: Preset,
         fork: Fork,
@@ -389,18 +396,18 @@ impl SignedProposal {
         SignedProposal::from_ssz(preset, fork, blinded, &ssz)
     }
 
-    /// The SSZ.
+    /// Encodes the signed proposal as SSZ.
     pub fn to_ssz(&self) -> Vec<u8> {
         envelope::close(self.blinded(), &self.proposal.ssz, &self.signature)
     }
 
-    /// The Beacon API's JSON.
+    /// Encodes the signed proposal as Beacon API JSON.
     pub fn to_json(&self) -> Vec<u8> {
         let layout = self.proposal.layout();
         (layout.signed_to_json)(&self.to_ssz()).expect("the SSZ was decoded when the proposal was made")
     }
 
-    /// What is signed.
+    /// Returns the proposal without its signature.
     pub fn proposal(&self) -> &Proposal {
         &self.proposal
     }
@@ -410,7 +417,7 @@ impl SignedProposal {
         self.signature
     }
 
-    /// The same proposal with another signature.
+    /// Returns a copy of this proposal with a different signature.
     pub fn with_signature(&self, signature: SignatureBytes) -> SignedProposal {
         self.proposal.clone().sign(signature)
     }
@@ -420,7 +427,7 @@ impl SignedProposal {
         self.proposal.fork()
     }
 
-    /// Whether the payload's transactions are left out.
+    /// Whether the block is blinded, which means that it omits the payload's transactions.
     pub fn blinded(&self) -> bool {
         self.proposal.blinded()
     }
@@ -430,7 +437,7 @@ impl SignedProposal {
         self.proposal.slot()
     }
 
-    /// Root of the block, the object that is signed.
+    /// Returns the root of the block, which is the object that the proposer signs.
     pub fn block_root(&self) -> Root {
         self.proposal.block_root()
     }

@@ -1,9 +1,9 @@
-//! A proposer's contribution to the chain's randomness.
+//! The RANDAO reveal, which is a proposer's contribution to the chain's randomness.
 
 use crate::{Container, Epoch, Root};
 
-/// What a proposer signs as its RANDAO reveal, domain [`Randao`](crate::DomainType::Randao) of the same epoch: the
-/// root of the epoch's number.
+/// Returns the hash tree root of `epoch`. A proposer signs it as its RANDAO reveal, in that epoch's [`Randao`](crate::DomainType::Randao)
+/// domain.
 pub fn epoch_root(epoch: Epoch) -> Root {
     epoch.root()
 }

@@ -1,4 +1,4 @@
-//! Registrations with builders: a validator's fee recipient and gas limit.
+//! Validator registrations, which give builders a validator's fee recipient and gas limit.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -24,19 +24,19 @@ use crate::{Address, Domain, DomainType, PublicKeyBytes, Root, SignatureBytes, V
     Deserialize,
 )]
 pub struct ValidatorRegistration {
-    /// Where fees go.
+    /// The address that receives the validator's fees.
     pub fee_recipient: Address,
-    /// The gas limit wanted.
+    /// The validator's preferred gas limit.
     #[serde(with = "quoted_u64")]
     pub gas_limit: u64,
-    /// Unix time of the registration, seconds; a later one replaces an earlier one.
+    /// The registration's Unix timestamp, in seconds. A later registration replaces an earlier one.
     #[serde(with = "quoted_u64")]
     pub timestamp: u64,
     /// The validator's key.
     pub pubkey: PublicKeyBytes,
 }
 
-/// A signed registration. 180 bytes of SSZ.
+/// A signed validator registration. Its SSZ encoding is 180 bytes.
 #[derive(
     Clone,
     Copy,
@@ -56,11 +56,11 @@ pub struct ValidatorRegistration {
 pub struct SignedValidatorRegistration {
     /// The registration.
     pub message: ValidatorRegistration,
-    /// Signature over it in the [`registration_domain`].
+    /// The validator's signature over `message`, in the [`registration_domain`].
     pub signature: SignatureBytes,
 }
 
-/// The domain of registrations: tied to the network's first fork version only.
+/// Returns the signature domain for validator registrations, which depends only on the genesis fork version.
 pub fn registration_domain(genesis_fork_version: Version) -> Domain {
     compute_domain(DomainType::ApplicationBuilder, genesis_fork_version, Root::ZERO)
 }

@@ -1,4 +1,5 @@
-//! The selection of aggregators: a validator signs the slot (and subcommittee), and the hash of the signature decides.
+//! Aggregator selection. A validator signs the slot (and, for sync committees, the subcommittee), and the signature's hash determines
+//! whether it is an aggregator.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -10,18 +11,18 @@ use crate::{
     CommitteeIndex, Preset, Root, SYNC_SUBCOMMITTEES, SignatureBytes, Slot, SubcommitteeIndex, ValidatorIndex,
 };
 
-/// `TARGET_AGGREGATORS_PER_COMMITTEE`, and the same for sync subcommittees, in every preset.
+/// The target number of aggregators per attestation committee (`TARGET_AGGREGATORS_PER_COMMITTEE`) and per sync subcommittee, in every
+/// preset.
 const TARGET_AGGREGATORS: u64 = 16;
 
-/// A selection proof for attestations, as it travels between validator client and middleware, and between the nodes of
-/// a cluster.
+/// A selection proof for attestation aggregation, as exchanged between a validator client and its middleware, and between cluster nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize)]
 pub struct BeaconCommitteeSelection {
     /// The validator.
     pub validator_index: ValidatorIndex,
-    /// The slot, which is what is signed ([`slot_root`]), domain [`SelectionProof`](crate::DomainType::SelectionProof).
+    /// The slot, whose root ([`slot_root`]) is signed in the [`SelectionProof`](crate::DomainType::SelectionProof) domain.
     pub slot: Slot,
-    /// The signature.
+    /// The signature over the slot.
     pub selection_proof: SignatureBytes,
 }
 
@@ -32,41 +33,41 @@ pub struct SyncCommitteeSelection {
     pub validator_index: ValidatorIndex,
     /// The slot.
     pub slot: Slot,
-    /// The subcommittee. It and the slot are what is signed
-    /// ([`SyncAggregatorSelectionData`](crate::SyncAggregatorSelectionData)).
+    /// The subcommittee, which is signed together with the slot as [`SyncAggregatorSelectionData`](crate::SyncAggregatorSelectionData).
     pub subcommittee_index: SubcommitteeIndex,
-    /// The signature.
+    /// The signature over the slot and subcommittee.
     pub selection_proof: SignatureBytes,
 }
 
-/// The request for whether a validator aggregates, in the form of the first proposal for distributed validators: the
-/// middleware combines the signatures and answers yes or no.
+/// A query for whether a validator is an aggregator, in the format first proposed for distributed validators. The middleware combines the
+/// partial signatures and responds with yes or no.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AggregatorQuery {
     /// The validator.
     pub validator_index: ValidatorIndex,
-    /// Its committee.
+    /// The validator's committee.
     pub committee_index: CommitteeIndex,
-    /// Committees in the slot.
+    /// The number of committees in the slot.
     #[serde(with = "quoted_u64")]
     pub committees_at_slot: u64,
-    /// The slot, which is what is signed ([`slot_root`]), domain [`SelectionProof`](crate::DomainType::SelectionProof).
+    /// The slot, whose root ([`slot_root`]) is signed in the [`SelectionProof`](crate::DomainType::SelectionProof) domain.
     pub slot: Slot,
-    /// The signature.
+    /// The signature over the slot.
     pub slot_signature: SignatureBytes,
 }
 
-/// Root of a slot, the object that a selection proof for attestations is over.
+/// Returns the hash tree root of a slot, which is the object signed by an attestation selection proof.
 pub fn slot_root(slot: Slot) -> Root {
     hash_tree_root(&slot)
 }
 
-/// `is_aggregator` of the consensus specification. The proof is the validator's, not a share's.
+/// Implements `is_aggregator` from the consensus specification. The proof must be the validator's combined signature, not a partial one.
 pub fn is_aggregator(committee_length: u64, selection_proof: &SignatureBytes) -> bool {
     is_selected(committee_length / TARGET_AGGREGATORS, selection_proof)
 }
 
-/// `is_sync_committee_aggregator` of the consensus specification. The proof is the validator's, not a share's.
+/// Implements `is_sync_committee_aggregator` from the consensus specification. The proof must be the validator's combined signature, not a
+/// partial one.
 pub fn is_sync_committee_aggregator(preset: Preset, selection_proof: &SignatureBytes) -> bool {
     is_selected(preset.sync_committee_size() / SYNC_SUBCOMMITTEES / TARGET_AGGREGATORS, selection_proof)
 }

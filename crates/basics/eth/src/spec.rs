@@ -1,4 +1,4 @@
-//! A chain's configuration: when it started, how long its slots are, when it forks, when duties are due.
+//! A chain's configuration: its genesis, slot duration, fork schedule and duty due times.
 
 mod constants;
 mod difference;
@@ -14,25 +14,26 @@ use crate::{Domain, DomainType, Epoch, Fork, ForkVersions, Preset, Root, Slot, V
 pub use difference::Difference;
 pub use known_chain::{Announcement, KnownChain};
 
-/// The epoch of forks that are not scheduled: `FAR_FUTURE_EPOCH`.
+/// `FAR_FUTURE_EPOCH`: the placeholder epoch for a fork that is not scheduled.
 pub const FAR_FUTURE_EPOCH: Epoch = Epoch(u64::MAX);
 
-/// A chain's start, as `/eth/v1/beacon/genesis` answers it.
+/// A chain's genesis parameters, as returned by `/eth/v1/beacon/genesis`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Genesis {
-    /// Unix time of slot 0, seconds.
+    /// The Unix time at which slot 0 starts, in seconds.
     #[serde(with = "quoted_u64")]
     pub genesis_time: u64,
-    /// Hash tree root of the validators at genesis: part of every domain, so signatures hold on one chain only.
+    /// The hash tree root of the validators at genesis. It is part of the signature domains, so that a signature is valid on only one
+    /// chain.
     pub genesis_validators_root: Root,
-    /// Version of the first fork.
+    /// The fork version at genesis.
     pub genesis_fork_version: Version,
 }
 
-/// A fork and the epoch it begins with.
+/// A fork with its version and activation epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScheduledFork {
-    /// First epoch of the fork; [`FAR_FUTURE_EPOCH`] when not scheduled.
+    /// The fork's activation epoch, or [`FAR_FUTURE_EPOCH`] if it is not scheduled.
     pub epoch: Epoch,
     /// The fork's version.
     pub version: Version,
@@ -40,8 +41,7 @@ pub struct ScheduledFork {
     pub fork: Fork,
 }
 
-/// The chain schedules a fork that this version of the program does not know. The program cannot tell what to sign
-/// there.
+/// A scheduled fork that this release does not know. Once it activates, the node cannot determine what to sign.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the chain forks to {name} at epoch {epoch}, which this version of Phalanx does not support: upgrade before then"
@@ -49,11 +49,11 @@ pub struct ScheduledFork {
 pub struct NewerFork {
     /// The first epoch of the fork.
     pub epoch: Epoch,
-    /// Its name, in lower case.
+    /// The fork's name, in lower case.
     pub name: String,
 }
 
-/// A scheduled fork whose blocks this version of the program cannot sign: it knows the fork only in part, or not at all.
+/// A scheduled fork whose blocks this release cannot sign, because the fork is unknown or only partly supported.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the chain forks to {name} at epoch {epoch}, and this release cannot sign its blocks: upgrade before then"
@@ -61,11 +61,11 @@ pub struct NewerFork {
 pub struct ForkWithoutBlocks {
     /// The first epoch of the fork.
     pub epoch: Epoch,
-    /// Its name, in lower case.
+    /// The fork's name, in lower case.
     pub name: String,
 }
 
-/// When the duties of a slot are due, in basis points (1/10 000) of the slot's duration; each 1 to 10 000.
+/// The times within a slot at which duties are due, in basis points of the slot duration (1 to 10,000).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DueTimes {
     /// `ATTESTATION_DUE_BPS`.
@@ -79,7 +79,7 @@ pub struct DueTimes {
 }
 
 impl DueTimes {
-    /// A third and two thirds of the slot: every fork before Gloas.
+    /// The default due times before Gloas: one third and two thirds into the slot.
     pub const DEFAULT: DueTimes = DueTimes {
         attestation_bps: 3333,
         aggregate_bps: 6667,
@@ -87,7 +87,7 @@ impl DueTimes {
         contribution_bps: 6667,
     };
 
-    /// A quarter and a half of the slot: from Gloas (the `…_GLOAS` keys).
+    /// The default due times from Gloas on (the `…_GLOAS` keys): one quarter and one half into the slot.
     pub const DEFAULT_GLOAS: DueTimes = DueTimes {
         attestation_bps: 2500,
         aggregate_bps: 5000,
@@ -96,43 +96,43 @@ impl DueTimes {
     };
 }
 
-/// A chain's configuration. [`Spec::from_api`] reads and checks a beacon node's; [`Spec::local`] makes one for a local
-/// test chain.
+/// A chain's configuration. [`Spec::from_api`] reads and validates it from a beacon node's response, and [`Spec::local`] creates one for a
+/// local test chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spec {
-    /// The sizes of the chain's containers.
+    /// The preset that determines the sizes of the chain's containers.
     pub preset: Preset,
-    /// `CONFIG_NAME`, for people.
+    /// `CONFIG_NAME`: the chain's human-readable name.
     pub config_name: String,
-    /// The chain's start.
+    /// The chain's genesis parameters.
     pub genesis: Genesis,
-    /// Duration of a slot, milliseconds; never zero.
+    /// The slot duration in milliseconds. Never zero.
     pub slot_duration_ms: u64,
-    /// Slots in an epoch; never zero.
+    /// The number of slots per epoch. Never zero.
     pub slots_per_epoch: u64,
-    /// Epochs for which a sync committee serves; never zero.
+    /// The number of epochs for which a sync committee serves. Never zero.
     pub epochs_per_sync_committee_period: u64,
     /// `SHARD_COMMITTEE_PERIOD`: epochs for which a validator must have been active before it may exit.
     pub shard_committee_period: u64,
     /// All known forks in order, the first at epoch 0. Includes forks that are not scheduled.
     pub forks: Vec<ScheduledFork>,
-    /// The first scheduled fork that is not in [`Fork::ALL`]. A change of the slot duration counts as one.
+    /// The first scheduled fork that is not in [`Fork::ALL`]. A scheduled change of the slot duration also counts as an unknown fork.
     pub newer_fork: Option<NewerFork>,
     /// When duties are due before Gloas.
     pub due: DueTimes,
     /// When duties are due from Gloas on.
     pub due_gloas: DueTimes,
-    /// `PAYLOAD_DUE_BPS`, in basis points of the slot's duration.
+    /// `PAYLOAD_DUE_BPS`: when a block's payload is due, in basis points of the slot duration.
     pub payload_due_bps: u64,
-    /// `PAYLOAD_ATTESTATION_DUE_BPS`, likewise.
+    /// `PAYLOAD_ATTESTATION_DUE_BPS`: when payload attestations are due, in basis points of the slot duration.
     pub payload_attestation_due_bps: u64,
-    /// `GAS_LIMIT_SCHEDULE`. It is advice, in which beacon nodes of one chain may differ.
+    /// `GAS_LIMIT_SCHEDULE`: the recommended gas limits. They are only advisory, so beacon nodes on the same chain may disagree on them.
     pub gas_limit_schedule: crate::GasLimitSchedule,
 }
 
 impl Spec {
-    /// The configuration of a local test chain, which is at `fork` from genesis on. The fork versions are those of the
-    /// preset's configuration in the consensus specification, the due times the defaults.
+    /// Creates the configuration of a local test chain on which `fork` is active from genesis. It uses the preset's fork versions from the
+    /// consensus specification, and the default due times.
     pub fn local(preset: Preset, genesis: Genesis, slot_duration_ms: u64, fork: Fork) -> Spec {
         let scheduled = |each: Fork| ScheduledFork {
             epoch: if each <= fork { Epoch(0) } else { FAR_FUTURE_EPOCH },
@@ -160,21 +160,21 @@ impl Spec {
         }
     }
 
-    /// The fork in force in an epoch.
+    /// Returns the fork that is active in `epoch`.
     pub fn fork_at(&self, epoch: Epoch) -> Fork {
         self.scheduled_at(epoch).fork
     }
 
-    /// The fork version in force in an epoch.
+    /// Returns the fork version that is active in `epoch`.
     pub fn fork_version_at(&self, epoch: Epoch) -> Version {
         self.scheduled_at(epoch).version
     }
 
-    /// Checks that the program knows the fork in force in an epoch. If not, [`Spec::fork_at`] is out of date and the
-    /// node must not sign.
+    /// Checks that this release knows the fork that is active in `epoch`. If not, [`Spec::fork_at`] is out of date and the node must not
+    /// sign.
     ///
     /// # Errors
-    /// [`NewerFork`]: this version of the program is too old for the epoch.
+    /// [`NewerFork`]: this release is too old for the epoch.
     pub fn check_known(&self, epoch: Epoch) -> Result<(), &NewerFork> {
         match &self.newer_fork {
             Some(newer) if newer.epoch <= epoch => Err(newer),
@@ -182,7 +182,7 @@ impl Spec {
         }
     }
 
-    /// The first scheduled fork whose blocks this version of the program cannot sign.
+    /// Returns the first scheduled fork whose blocks this release cannot sign.
     pub fn fork_without_blocks(&self) -> Option<ForkWithoutBlocks> {
         let is_ahead = |scheduled: &&ScheduledFork| {
             scheduled.epoch != FAR_FUTURE_EPOCH && scheduled.fork.has_newer_blocks()
@@ -194,8 +194,8 @@ impl Spec {
         Some(ForkWithoutBlocks { epoch, name })
     }
 
-    /// Whether `other` schedules a fork that this configuration lacks or schedules for another epoch. Forks missing
-    /// from `other` do not count: it may come from an older beacon node.
+    /// Whether `other` schedules a fork that this configuration omits or schedules for a different epoch. Forks that are missing from
+    /// `other` are ignored, because it may come from an older beacon node.
     pub fn is_outdated_by(&self, other: &Spec) -> bool {
         let is_new = |fork: &ScheduledFork| fork.epoch != FAR_FUTURE_EPOCH && !self.forks.contains(fork);
         other.forks.iter().any(is_new) || (other.newer_fork.is_some() && other.newer_fork != self.newer_fork)
@@ -206,27 +206,28 @@ impl Spec {
         Epoch(slot.0 / self.slots_per_epoch)
     }
 
-    /// The first slot of an epoch; the largest slot number if it would overflow.
+    /// Returns the first slot of an epoch, saturating on overflow.
     pub fn first_slot(&self, epoch: Epoch) -> Slot {
         Slot(epoch.0.saturating_mul(self.slots_per_epoch))
     }
 
-    /// When a slot starts, nanoseconds since genesis; the largest time if it would overflow.
+    /// Returns a slot's start time in nanoseconds since genesis, saturating on overflow.
     pub fn slot_start_ns(&self, slot: Slot) -> i64 {
         i64::try_from(slot.0).unwrap_or(i64::MAX).saturating_mul(self.slot_duration_ns())
     }
 
-    /// Duration of a slot, nanoseconds.
+    /// Returns the slot duration in nanoseconds.
     pub fn slot_duration_ns(&self) -> i64 {
         ns_from_ms(self.slot_duration_ms)
     }
 
-    /// The slot of a time, nanoseconds since genesis; slot 0 before genesis.
+    /// Returns the slot at the given time in nanoseconds since genesis. Times before genesis map to slot 0.
     pub fn slot_at_ns(&self, since_genesis_ns: i64) -> Slot {
         Slot(u64::try_from(since_genesis_ns / self.slot_duration_ns().max(1)).unwrap_or(0))
     }
 
-    /// When the last sixth of `slot` begins, nanoseconds since genesis. Its duties are done by then: the last are due at three quarters.
+    /// Returns the start of the last sixth of `slot`, in nanoseconds since genesis. The slot's duties are done by then, since the last ones
+    /// are due three quarters into the slot.
     pub fn quiet_moment_ns(&self, slot: Slot) -> i64 {
         self.slot_start_ns(slot).saturating_add(self.slot_duration_ns() / 6 * 5)
     }
@@ -251,19 +252,19 @@ impl Spec {
         self.due_ns(self.due_at(slot).contribution_bps)
     }
 
-    /// When a block's payload must have come for its committee to vote for it, nanoseconds after the start of the slot.
-    /// From Gloas on.
+    /// Returns the time by which a payload must arrive for the payload timeliness committee to attest that it is present, in nanoseconds
+    /// after the start of the slot. Applies from Gloas on.
     pub fn payload_due_ns(&self) -> i64 {
         self.due_ns(self.payload_due_bps)
     }
 
-    /// When the votes on the payload are due, nanoseconds after the start of the slot. From Gloas on.
+    /// Returns when payload attestations are due, in nanoseconds after the start of the slot. Applies from Gloas on.
     pub fn payload_attestation_due_ns(&self) -> i64 {
         self.due_ns(self.payload_attestation_due_bps)
     }
 
-    /// The domain of a signature made for `epoch` (`get_domain` of the consensus specification, and EIP-7044, which
-    /// ties exits to Capella whatever the epoch). Deposits, registrations and requests to builders hold on every fork.
+    /// Returns the signature domain for `purpose` at `epoch` (`get_domain` in the consensus specification). Exits always use the Capella
+    /// version (EIP-7044). Deposits, registrations and builder requests have the same domain on every fork.
     pub fn domain(&self, purpose: DomainType, epoch: Epoch) -> Domain {
         match purpose {
             DomainType::Deposit | DomainType::ApplicationBuilder | DomainType::BuilderRequestAuth => {
@@ -275,8 +276,8 @@ impl Spec {
         }
     }
 
-    /// The fork whose version is in [`Spec::domain`], for signers that compute the domain themselves. For exits that is
-    /// Capella (EIP-7044), named as both versions, so that the epoch does not matter.
+    /// Returns the fork versions behind [`Spec::domain`], for signers that compute the domain themselves. For exits, both versions are
+    /// Capella's (EIP-7044), so that the epoch does not matter.
     pub fn fork_versions(&self, purpose: DomainType, epoch: Epoch) -> ForkVersions {
         if purpose == DomainType::VoluntaryExit {
             let capella = self.version_of(Fork::Capella);
@@ -312,18 +313,19 @@ impl Spec {
         if self.fork_at(self.epoch_of(slot)).is_due_early() { &self.due_gloas } else { &self.due }
     }
 
-    /// `get_slot_component_duration_ms` of the consensus specification: whole milliseconds, rounded down.
+    /// Converts basis points of a slot to nanoseconds, rounded down to whole milliseconds as in the consensus specification's
+    /// `get_slot_component_duration_ms`.
     fn due_ns(&self, basis_points: u64) -> i64 {
         ns_from_ms(self.slot_duration_ms.saturating_mul(basis_points) / BASIS_POINTS)
     }
 }
 
-/// Half of the slot.
+/// The default due time for payloads: halfway through the slot.
 const PAYLOAD_DUE_BPS: u64 = 5000;
-/// Three quarters of the slot.
+/// The default due time for payload attestations: three quarters into the slot.
 const PAYLOAD_ATTESTATION_DUE_BPS: u64 = 7500;
 
-/// 100 %, in basis points.
+/// 100% in basis points.
 const BASIS_POINTS: u64 = 10_000;
 
 fn ns_from_ms(milliseconds: u64) -> i64 {

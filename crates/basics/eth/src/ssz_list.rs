@@ -1,8 +1,8 @@
-//! Splits SSZ lists without decoding their items, so that one bad item does not spoil the others.
+//! Splits SSZ lists without decoding their items, so that one invalid item does not affect the others.
 //!
 //! ```text
-//!   items of one size     item item item
-//!   items of any size     12 .. ..   item item item        first an offset of four bytes for each item
+//!   fixed-size items      item item item
+//!   variable-size items   12 .. ..   item item item        starts with a four-byte offset for each item
 //! ```
 
 use libssz::DecodeError as SszError;
@@ -12,7 +12,7 @@ use crate::DecodeError;
 /// Size of an offset in bytes.
 const OFFSET: usize = 4;
 
-/// The bytes of each item of a list. `item_size` is that of [`Container::ssz_size`](crate::Container::ssz_size).
+/// Splits an SSZ list into the bytes of each item. `item_size` is the item type's [`Container::ssz_size`](crate::Container::ssz_size).
 ///
 /// # Errors
 /// [`DecodeError::Ssz`]: the bytes cannot be divided into items.

@@ -1,11 +1,11 @@
-//! Votes of the sync committee for the head of the chain.
+//! Sync committee messages, with which the committee's members sign the head of the chain.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
 
 use crate::{Root, SignatureBytes, Slot, SubcommitteeIndex, ValidatorIndex};
 
-/// One member's vote. 144 bytes of SSZ.
+/// One sync committee member's signature over the head block. Its SSZ encoding is 144 bytes.
 #[derive(
     Clone,
     Copy,
@@ -23,18 +23,18 @@ use crate::{Root, SignatureBytes, Slot, SubcommitteeIndex, ValidatorIndex};
     Deserialize,
 )]
 pub struct SyncCommitteeMessage {
-    /// The slot of the vote.
+    /// The slot of the message.
     pub slot: Slot,
-    /// The head; its root is what is signed.
+    /// The root of the head block, which is the signed object.
     pub beacon_block_root: Root,
-    /// The member.
+    /// The sync committee member that signed.
     pub validator_index: ValidatorIndex,
-    /// Signature over the root, domain [`SyncCommittee`](crate::DomainType::SyncCommittee) of the slot's epoch.
+    /// The signature over the block root, in the [`SyncCommittee`](crate::DomainType::SyncCommittee) domain of the slot's epoch.
     pub signature: SignatureBytes,
 }
 
-/// The data that a member signs to find out whether it aggregates for a subcommittee, domain
-/// [`SyncCommitteeSelectionProof`](crate::DomainType::SyncCommitteeSelectionProof).
+/// The data that a sync committee member signs to determine whether it aggregates for a subcommittee. It is signed in the
+/// [`SyncCommitteeSelectionProof`](crate::DomainType::SyncCommitteeSelectionProof) domain.
 #[derive(
     Clone,
     Copy,

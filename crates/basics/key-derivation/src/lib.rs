@@ -1,7 +1,7 @@
-//! PBKDF2 for keystores.
+//! PBKDF2 key derivation for keystores, in its own crate so that it is always optimised.
 //!
-//! The library's function is generic, so it is optimised only as much as the crate that calls it. This crate is that caller, and is
-//! optimised in every profile. So `custody` need not be.
+//! The library's function is generic, so it is compiled at the optimisation level of the calling crate. This crate is that caller and is
+//! optimised in every profile, so `custody` does not have to be.
 //!
 //! **Never here:** anything else, since all of it would be optimised too.
 

@@ -1,17 +1,17 @@
-//! The messages of all peers, one kind each.
+//! Stores the consensus messages of one kind, such as PREPARE, by peer and round, and finds quorums among them.
 
 use crate::{FaultKind, Hash, Message, Round};
 
-/// Rounds that are kept for one peer. Only its latest rounds can still matter, and a peer that is further ahead has left them.
+/// The maximum number of rounds stored per peer. Only a peer's latest rounds can still matter, because it has left the earlier ones.
 pub(crate) const MAX_ROUNDS: usize = 100;
 
-/// All messages of one kind: the first one of each peer and round.
+/// The received messages of one kind. Only the first message from each peer in each round is stored.
 ///
-/// An honest peer sends one message of a kind in a round, so nothing is lost, and no peer counts twice. Each peer has its own list.
-/// A list longer than [`MAX_ROUNDS`] loses its lowest round, so a peer that floods this node only loses its own messages.
+/// An honest peer sends one message of each kind per round, so nothing is lost, and no peer counts twice. Each peer has its own list. A
+/// list longer than [`MAX_ROUNDS`] drops its lowest round, so a peer that floods this node only evicts its own messages.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ballots {
-    /// The messages of each peer by rising round, mostly one.
+    /// Each peer's messages, sorted by round. A peer usually has just one.
     by_peer: Vec<Vec<Message>>,
 }
 
@@ -20,7 +20,7 @@ impl Ballots {
         Ballots { by_peer: vec![Vec::new(); peers] }
     }
 
-    /// Keeps `message` if it is the first of its source and round. A different second one is a fault of the source.
+    /// Stores `message` if it is its sender's first in that round. A second, different message is an equivocation fault.
     pub(crate) fn keep(&mut self, message: Message) -> Result<(), FaultKind> {
         let list = &mut self.by_peer[usize::from(message.source.0)];
         match place(list, message.round) {
@@ -36,14 +36,14 @@ impl Ballots {
         }
     }
 
-    /// The messages of `round`, one of each peer.
+    /// Returns the messages for `round`, at most one per peer.
     pub(crate) fn of(&self, round: Round) -> impl Iterator<Item = &Message> {
         self.by_peer.iter().filter_map(move |list| place(list, round).ok().map(|at| &list[at]))
     }
 
-    /// The messages of `round` for one value, when they are at least `quorum`.
+    /// Returns a value and its votes if at least `quorum` peers voted for that value in `round`.
     ///
-    /// Votes of different rounds or for different values never add up.
+    /// Votes from different rounds or for different values are never counted together.
     pub(crate) fn quorum(&self, round: Round, quorum: usize) -> Option<(Hash, Vec<Message>)> {
         if self.of(round).count() < quorum {
             return None;
@@ -55,7 +55,7 @@ impl Ballots {
         Some((value, self.votes(round, value).cloned().collect()))
     }
 
-    /// The message with the highest round of each peer, if that is after `round`.
+    /// Returns each peer's highest-round message, if its round is later than `round`.
     pub(crate) fn latest_after(&self, round: Round) -> impl Iterator<Item = &Message> {
         self.by_peer.iter().filter_map(|list| list.last()).filter(move |message| message.round > round)
     }
@@ -72,7 +72,7 @@ impl Ballots {
     }
 }
 
-/// The position of the round's message in a list, or where it would be.
+/// Returns the index of the message for `round` in `list`, or else the index at which to insert it.
 fn place(list: &[Message], round: Round) -> Result<usize, usize> {
     list.binary_search_by_key(&round, |message| message.round)
 }

@@ -1,41 +1,42 @@
-//! The configuration of an instance.
+//! The configuration of a consensus instance: cluster size, leader order, round timer and this node's role.
 
 use crate::quorum::{faults, quorum};
 use crate::{PeerIndex, Round, Time, Timer};
 
-/// A slow timer's period is longer than so many rounds. With a round trip of three seconds that is enough for a first round that fails, and
-/// for one more.
+/// A slow timer's period is longer than this many normal rounds. With a three-second round trip, that leaves time for a failed first round
+/// and one more.
 const LEAST_SLOW_ROUNDS: u64 = 12;
 
-/// The configuration of one instance.
+/// The configuration of one consensus instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
     /// Number of operators, 1 to 256.
     pub peers: usize,
-    /// Who proposes in each round.
+    /// The order in which the peers lead the rounds.
     pub leaders: LeaderOrder,
-    /// When each round ends.
+    /// The timer that determines when each round ends.
     pub timer: Timer,
     /// Whether this node votes.
     pub role: Role,
-    /// Whether a doubled round ends one round's length early if its leader would also lead the next round that has time left. Otherwise
-    /// that leader can hold the instance for ever. Nodes need not agree on this: f + 1 nodes that leave the round move the others.
+    /// Whether a round with a doubled timer ends one round length early if its leader would also lead the next round that has not expired
+    /// by then. Otherwise that leader could stall the instance forever. Nodes need not agree on this setting, because f + 1 nodes that
+    /// leave a round pull the others along.
     pub shortens_repeated_turns: bool,
 }
 
-/// Who leads the rounds of an instance. Any n rounds in a row have n different leaders: callers rely on that when they conclude that
-/// one of f + 1 rounds had an honest leader.
+/// Determines the leader of each round. Any n consecutive rounds have n different leaders. Callers rely on this to conclude that one of f +
+/// 1 rounds had an honest leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderOrder {
-    /// Peer (offset + round) mod n leads, as in Charon.
+    /// The leader is peer (offset + round) mod n, as in Charon.
     Rotating {
-        /// Differs from instance to instance, so that the first leader changes.
+        /// The rotation's starting offset. It varies between instances, so that the first leader changes.
         offset: u64,
     },
 }
 
 impl LeaderOrder {
-    /// The same order, beginning so many places later.
+    /// Returns the same rotation, starting `places` peers later.
     pub const fn shifted(self, places: u64) -> LeaderOrder {
         let LeaderOrder::Rotating { offset } = self;
         LeaderOrder::Rotating { offset: offset.wrapping_add(places) }
@@ -45,10 +46,10 @@ impl LeaderOrder {
 /// The role of this node in an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Proposes, votes, changes rounds, decides.
+    /// A full participant, which proposes, votes, changes rounds and decides.
     Voter,
-    /// Only learns the decision and proves it to others. For a node that may have forgotten its votes, for example after a restart
-    /// during a duty. It sends no votes, so it cannot contradict them.
+    /// A node that only learns the decision and sends its proof to others. This role is for a node that may have forgotten its votes, for
+    /// example after a restart during a duty. It sends no votes, so it cannot contradict its earlier ones.
     Observer,
 }
 
@@ -60,7 +61,7 @@ impl Config {
         PeerIndex(((offset % peers + round.number() % peers) % peers) as u8)
     }
 
-    /// When `round` ends; `doubled` once a justified PRE_PREPARE has arrived in it.
+    /// Returns when `round` ends. `doubled` is true once a justified PRE_PREPARE has arrived in that round, which doubles the timer.
     pub(crate) fn deadline(&self, round: Round, doubled: bool) -> Time {
         let end = self.timer.deadline(round, doubled);
         // All rounds up to 2r are over when a doubled round r ends, so round 2r + 1 is the next one with time.
@@ -72,8 +73,8 @@ impl Config {
         }
     }
 
-    /// When a slow timer ends `round`: with the last round of its period. A period has one round more than a multiple of the peers, so that
-    /// each begins with the next leader.
+    /// Returns when `round` ends under the slow timer, which groups rounds into periods and times out only at the end of each period. A
+    /// period's length is a multiple of the peer count plus one, so each period starts with the next leader.
     pub(crate) fn slow_deadline(&self, round: Round) -> Time {
         let period = LEAST_SLOW_ROUNDS.next_multiple_of(self.peers as u64) + 1;
         let last = round.number().checked_next_multiple_of(period).and_then(Round::new);

@@ -1,48 +1,51 @@
-//! The inputs of an instance.
+//! The inputs that drive a consensus instance.
 
 use crate::{Hash, Message, PeerIndex, Round};
 
-/// An input of [`Instance::step`](crate::Instance::step).
+/// An input to [`Instance::step`](crate::Instance::step).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// The duty begins. Messages that arrived earlier count now.
+    /// Starts the instance when its duty starts. Messages that arrived earlier take effect now.
     Start,
-    /// The value that this node proposes when it leads. A later one replaces it, since values become stale while others lead.
+    /// Sets the value that this node proposes when it leads. A later value replaces it, because values go stale while other nodes lead.
     Propose(Hash),
-    /// The value that this node prepares in round 1 without waiting for a proposal, as soon as a [verdict](Input::Verdict) accepts it.
-    /// The instance does not request that verdict. The value changes nothing after this node's PREPARE of round 1, or in a later round.
+    /// Sets the value for which this node sends a PREPARE in round 1 without waiting for a proposal, as soon as a [verdict](Input::Verdict)
+    /// accepts it. The instance does not request that verdict. The input has no effect once this node has sent its round 1 PREPARE, or in a
+    /// later round.
     PrepareOwn(Hash),
-    /// The peer would rather be in this round. If the peer is this node, the instance asks the others with
-    /// [`Output::Skip`](crate::Output::Skip). A wish binds nobody until a quorum shares it.
+    /// A peer requests to skip ahead to a later round. If the peer is this node, the instance sends the request to the others with
+    /// [`Output::Skip`](crate::Output::Skip). A skip request is not binding until a quorum has made it.
     Skip {
-        /// The peer, authenticated by its connection, or this node.
+        /// The node that requests the skip: this node, or a peer authenticated by its connection.
         from: PeerIndex,
-        /// The round.
+        /// The round to skip to.
         round: Round,
     },
-    /// A verified message of this instance. Its justification is verified, too. This node's own broadcasts also count only when they
-    /// return this way, signed.
+    /// Delivers a message for this instance. The caller must have verified the signatures of the message and of its justification. This
+    /// node's own broadcasts also count only once they are signed and passed back this way.
     Receive(Message),
-    /// The response to [`Output::Check`](crate::Output::Check), or a verdict that was not requested. The latest one counts.
+    /// Reports whether a value is valid, either in response to [`Output::Check`](crate::Output::Check) or unprompted. The latest verdict on
+    /// a value wins.
     ///
     /// Reject only values that no honest node should sign. If one honest peer has prepared a value that f + 1 others always reject, no
     /// decision is possible.
     Verdict {
-        /// The value.
+        /// The hash of the value that was checked.
         value: Hash,
-        /// Whether this node would sign it.
+        /// Whether this node would sign the value.
         accept: bool,
     },
-    /// Rejects the value, and takes back the time that its proposal has added to the round: a leader that is refused then
-    /// costs no more than a silent one. A later [`Input::Verdict`] replaces it.
+    /// Rejects a value, and cancels the extra time that its proposal added to the round. A leader whose proposal is rejected then costs no
+    /// more time than a silent one. A later [`Input::Verdict`] overrides the rejection.
     Dismiss(Hash),
-    /// An honest peer is known to have decided this value, though its proof has not come. This node decides it too, and has no
-    /// proof to give to others.
+    /// Reports that an honest peer is known to have decided this value, although its proof has not arrived. This node decides the value
+    /// too, but has no proof to send to others.
     Follow(Hash),
-    /// A peer is reachable again, and may have missed messages of this node.
+    /// A peer has reconnected, and may have missed messages from this node.
     Connected(PeerIndex),
-    /// Whether the lines are too slow for the timer's rounds. A slow timer ends rounds only at every so many of its deadlines, and then all
-    /// those that are over. So all nodes are in the same round at those moments, whichever timer they have.
+    /// Turns the slow timer on or off, for networks that are too slow for the normal round length. A slow timer fires only at every k-th
+    /// deadline of the normal timer, and then ends all expired rounds at once. At those moments all nodes are in the same round, whichever
+    /// timer they use.
     SlowTimer(bool),
     /// The [deadline](crate::Instance::deadline) has passed.
     Tick,

@@ -1,4 +1,4 @@
-//! Algorithm 1: the state of one process, its start, and the order of its rules.
+//! The state of a consensus instance, how it starts, and the order in which its rules apply (algorithm 1 of the IBFT paper).
 
 mod decision;
 mod normal_case;
@@ -15,53 +15,55 @@ use crate::{
     justification,
 };
 
-/// One process of one consensus instance.
+/// One node's state machine for one QBFT consensus instance.
 ///
 /// # What the caller must do
 ///
-/// 1. Create the instance with [`new`](Instance::new). All peers must use the same number of peers, order of leaders and timer. An
-///    instance stores nothing on disk, so a node that may have voted before a restart must join as a [`Role::Observer`].
-/// 2. Pass [`Input::Start`] when the duty begins, and [`Input::Propose`] when this node has a value. Messages may be passed before the
-///    start, and count once the instance has started.
-/// 3. Verify the signatures of a message and of its justification, and that both belong to this instance, before [`Input::Receive`].
-/// 4. Carry out the outputs of each [`step`](Instance::step) in their order. Sign each [`Output::Broadcast`] and return it as
-///    [`Input::Receive`] at once. Respond to [`Output::Check`] with [`Input::Verdict`] or [`Input::Dismiss`].
+/// 1. Create the instance with [`new`](Instance::new). All peers must use the same peer count, leader order and timer. An instance stores
+///    nothing on disk, so a node that may have voted before a restart must join as a [`Role::Observer`].
+/// 2. Pass [`Input::Start`] when the duty starts, and [`Input::Propose`] when this node has a value. Messages may be passed before the
+///    start, and take effect once the instance has started.
+/// 3. Before passing [`Input::Receive`], verify the signatures of the message and of its justification, and that both belong to this
+///    instance.
+/// 4. Execute the outputs of each [`step`](Instance::step) in order. Sign each [`Output::Broadcast`] and immediately pass it back as
+///    [`Input::Receive`]. Respond to [`Output::Check`] with [`Input::Verdict`] or [`Input::Dismiss`].
 /// 5. After every step, read [`deadline`](Instance::deadline) again, and pass [`Input::Tick`] at that time.
-/// 6. Keep the instance after its decision, so that it can give the proof to peers that are behind. Drop it when the duty expires.
-/// 7. If it passes [`Input::Skip`], repeat this node's [`wish`](Instance::wish) to a peer that connects. The instance repeats only votes.
+/// 6. Keep the instance after it decides, so that it can send the proof to peers that are behind. Drop it when the duty expires.
+/// 7. If you use [`Input::Skip`], resend this node's [pending skip request](Instance::wish) to each peer that connects. The instance only
+///    resends votes.
 ///
-/// # What the instance promises
+/// # What the instance guarantees
 ///
 /// - It outputs [`Output::Decide`] at most once. If at most f peers are Byzantine, all honest peers that decide have the same value,
-///   provided that [`Input::Follow`] names only a value which an honest peer has decided.
-/// - It sends a PREPARE only for a value that the caller has accepted. A quorum of COMMITs decides a value whatever the verdict.
-/// - No message of a peer makes it fail or panic.
+///   provided that [`Input::Follow`] is only passed a value that an honest peer has decided.
+/// - It sends a PREPARE only for a value that the caller has accepted. A quorum of COMMITs decides a value regardless of the verdict.
+/// - No message from a peer can make it fail or panic.
 #[derive(Clone, Debug)]
 pub struct Instance {
     config: Config,
     me: PeerIndex,
     started: bool,
-    /// inputValue: this node's own value.
+    /// The value that this node proposes when it leads (`inputValue` in the IBFT paper).
     input: Option<Hash>,
     /// The value that this node prepares in round 1 without a proposal.
     own_vote: Option<Hash>,
-    /// By peer: the highest round that it has asked for, with a SKIP or a ROUND_CHANGE.
+    /// The highest round that each peer has requested with a SKIP or a ROUND_CHANGE, indexed by peer.
     wishes: Vec<Round>,
-    /// r: the current round. It only grows.
+    /// The current round (`r` in the IBFT paper). It never decreases.
     round: Round,
-    /// Whether the timer of the round is doubled.
+    /// Whether the current round's timer is doubled because a justified proposal has arrived.
     doubled: bool,
     has_slow_timer: bool,
-    /// pr and pv: the last quorum of PREPAREs of a round that was current.
+    /// The latest PREPARE quorum that this node saw for its then-current round (`pr` and `pv` in the IBFT paper).
     prepared: Option<Prepared>,
-    /// The justified proposal of the highest round. It proves that a quorum has left earlier rounds.
+    /// The justified proposal with the highest round so far. It proves that a quorum has left the earlier rounds.
     proposal: Option<Proposal>,
-    /// The verdicts on proposed values.
+    /// The validation status of each proposed value.
     verdicts: BTreeMap<Hash, Verdict>,
     prepares: Ballots,
     commits: Ballots,
     round_changes: Ballots,
-    /// Qcommit: the first quorum of COMMITs of one round and value.
+    /// The proof of the decision: the first quorum of COMMITs for one round and value (`Qcommit` in the IBFT paper).
     proof: Option<Proof>,
     decided: bool,
     sent: SentMessages,
@@ -79,7 +81,7 @@ struct Prepared {
 struct Proposal {
     round: Round,
     value: Hash,
-    /// Whether this node has entered its round, doubled the timer, and requested a verdict.
+    /// Whether this node has acted on the proposal, by entering its round or doubling the timer, and requesting a verdict.
     considered: bool,
 }
 
@@ -88,7 +90,7 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
-    /// Rejected, and its proposal adds no time to a round.
+    /// The value was rejected, and proposing it does not extend the round's timer.
     Dismissed,
 }
 
@@ -100,7 +102,7 @@ struct Proof {
 }
 
 impl Instance {
-    /// An instance that waits for [`Input::Start`]. `me` is the position of this node.
+    /// Creates an instance that waits for [`Input::Start`]. `me` is this node's peer index.
     ///
     /// # Panics
     /// The number of peers is not between 1 and 256, or `me` is not one of the peers.
@@ -130,10 +132,10 @@ impl Instance {
         }
     }
 
-    /// Handles `input`, applies all rules, then ends the rounds that are over at `now`. Appends the outputs to `out`.
+    /// Handles `input`, applies all rules, and then ends any rounds that have expired at `now`. Appends the outputs to `out`.
     ///
     /// # Panics
-    /// [`Input::Propose`] names [`Hash::ZERO`], which stands for no value.
+    /// [`Input::Propose`] contains [`Hash::ZERO`], which means "no value".
     pub fn step(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Start => self.start(out),
@@ -155,9 +157,9 @@ impl Instance {
         }
     }
 
-    /// When the current round ends. `None` before the start, after the decision, and for an observer.
+    /// Returns when the current round ends. Returns `None` before the start, after the decision, and for an observer.
     ///
-    /// Every step can change this time. After a step it is later than that step's `now`.
+    /// Any step can change the deadline. After a step, it is always later than that step's `now`.
     pub fn deadline(&self) -> Option<Time> {
         if !self.started || self.decided || self.config.role != Role::Voter {
             return None;
@@ -168,7 +170,7 @@ impl Instance {
         Some(self.config.deadline(self.round, self.doubled && !self.is_proposal_dismissed()))
     }
 
-    /// Whether [`Input::SlowTimer`] has made the timer slow.
+    /// Whether [`Input::SlowTimer`] has enabled the slow timer, which gives rounds more time on slow networks.
     pub fn has_slow_timer(&self) -> bool {
         self.has_slow_timer
     }
@@ -183,7 +185,7 @@ impl Instance {
         self.proposal.filter(|proposal| proposal.round == self.round).map(|proposal| proposal.value)
     }
 
-    /// The PREPAREs of the current round: each peer with its value. There are none after the decision.
+    /// Returns the sender and value of each PREPARE in the current round. Returns nothing after the decision.
     pub fn prepares(&self) -> impl Iterator<Item = (PeerIndex, Hash)> {
         self.prepares.of(self.round).filter_map(|vote| Some((vote.source, vote.value?)))
     }
@@ -192,7 +194,7 @@ impl Instance {
         self.proposal().is_some_and(|value| self.verdicts.get(&value) == Some(&Verdict::Dismissed))
     }
 
-    /// Algorithm 1:11, START: round 1 begins; its leader proposes by the rule `upon_leading`.
+    /// Starts round 1 (START, algorithm 1:11). The round's leader then proposes through the `upon_leading` rule.
     fn start(&mut self, out: &mut Vec<Output>) {
         if !self.started {
             self.started = true;
@@ -210,7 +212,7 @@ impl Instance {
         self.verdicts.insert(value, verdict);
     }
 
-    /// Keeps a message if it is justified and a rule may need it.
+    /// Handles a received message, and stores it if it is justified and a rule may still need it.
     fn receive(&mut self, message: Message, out: &mut Vec<Output>) {
         let source = message.source;
         if !self.config.has(source) {
@@ -227,7 +229,7 @@ impl Instance {
         }
     }
 
-    /// Whether a rule may need the message. A quorum of COMMITs decides in any round.
+    /// Whether a rule may still need the message. COMMITs are always needed, because a quorum of them decides in any round.
     fn is_needed(&self, message: &Message) -> bool {
         match message.kind {
             Kind::Commit | Kind::Decided => true,
@@ -237,7 +239,8 @@ impl Instance {
         }
     }
 
-    /// Votes are kept without justifications. One that a relay added would make this node's own justifications invalid.
+    /// Validates and stores a message. Votes are stored without justifications, because one added by a relaying peer would make this node's
+    /// own justifications invalid.
     fn keep(&mut self, message: Message, out: &mut Vec<Output>) -> Result<(), FaultKind> {
         justification::validate(&self.config, &message)?;
         match message.kind {
@@ -249,7 +252,8 @@ impl Instance {
         }
     }
 
-    /// Applies the rules until none fits. They use all kept messages, so one of a later round counts as soon as that round begins.
+    /// Applies the protocol's rules until none matches. The rules see all stored messages, so a message for a later round takes effect as
+    /// soon as that round starts.
     fn try_rules(&mut self, out: &mut Vec<Output>) {
         while self.started && !self.decided && self.apply_a_rule(out) {}
     }
@@ -267,7 +271,7 @@ impl Instance {
                     || self.upon_leading(out))
     }
 
-    /// r ← `round`, with a new timer.
+    /// Advances to `round`, and resets the round timer.
     fn enter(&mut self, round: Round, cause: Cause, out: &mut Vec<Output>) {
         assert!(round > self.round, "rounds only grow");
         self.round = round;
@@ -287,7 +291,7 @@ impl Instance {
         out.push(Output::Broadcast(draft));
     }
 
-    /// Repeats to `peer` what it may have missed: the proof of the decision, or this node's latest messages.
+    /// Resends what `peer` may have missed: the proof of the decision, or else this node's latest messages.
     fn repeat_to(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
         if peer == self.me || !self.config.has(peer) {
             return;

@@ -1,9 +1,10 @@
-//! Algorithm 4: justifications. A message without a valid one is dropped before any rule uses it.
+//! Validates the justifications that consensus messages carry as proof (algorithm 4 of the IBFT paper). A message without a valid
+//! justification is dropped before any rule sees it.
 
 use crate::quorum::PeerSet;
 use crate::{Config, FaultKind, Hash, Kind, Message, Round, limits};
 
-/// Whether the rules may use `message`.
+/// Checks that `message` is well formed and justified, so that the protocol's rules may use it.
 pub(crate) fn validate(config: &Config, message: &Message) -> Result<(), FaultKind> {
     if message.justification.len() > limits::max_justifications(config.peers) {
         return Err(FaultKind::TooManyJustifications);
@@ -27,10 +28,11 @@ fn validate_pre_prepare(config: &Config, message: &Message) -> Result<(), FaultK
     )
 }
 
-/// JustifyPrePrepare, after round 1: the value is free (J1) or the highest prepared one (J2).
+/// Whether a PRE_PREPARE after round 1 is justified (JustifyPrePrepare in the IBFT paper). Either no value was prepared and the leader may
+/// choose freely (J1), or it proposes the highest prepared value (J2).
 ///
-/// The justification is a quorum of ROUND_CHANGEs for the round. When none of them is prepared, that is all. Otherwise
-/// a quorum of PREPAREs proves the highest prepared round and value among them.
+/// The justification is a quorum of ROUND_CHANGEs for the round. If any of them has a prepared value, it must also contain a quorum of
+/// PREPAREs that proves the highest prepared round and value among them.
 fn justifies_pre_prepare(config: &Config, message: &Message, value: Hash) -> bool {
     let (round_changes, prepares): (Vec<&Message>, Vec<&Message>) =
         message.justification.iter().partition(|entry| entry.kind == Kind::RoundChange);
@@ -49,7 +51,8 @@ fn justifies_pre_prepare(config: &Config, message: &Message, value: Hash) -> boo
             .any(|entry| (entry.prepared_round, entry.prepared_value) == (proven, Some(value)))
 }
 
-/// JustifyRoundChange, of one message: it is not prepared, or carries the quorum of PREPAREs that prepared it.
+/// Whether a ROUND_CHANGE is justified: it either has no prepared value, or carries the quorum of PREPAREs for that value
+/// (JustifyRoundChange in the IBFT paper, applied to one message).
 fn justifies_round_change(config: &Config, message: &Message) -> bool {
     is_consistent(message)
         && match message.prepared_value {
@@ -60,7 +63,8 @@ fn justifies_round_change(config: &Config, message: &Message) -> bool {
         }
 }
 
-/// A ROUND_CHANGE is prepared in an earlier round and for a value, or not at all; nothing changes to round 1.
+/// Whether a ROUND_CHANGE's fields are consistent. It must be for a round after the first, and have either both an earlier prepared round
+/// and a prepared value, or neither.
 fn is_consistent(round_change: &Message) -> bool {
     let is_prepared = round_change.prepared_round > 0;
     round_change.round > Round::FIRST
@@ -88,7 +92,7 @@ fn is_quorum_of_prepares<'a>(
     })
 }
 
-/// Whether the entries are a quorum of distinct peers and each one `fits`. A single invalid entry makes it false.
+/// Whether the entries come from a quorum of distinct peers and all satisfy `fits`. A single invalid entry makes the result false.
 fn is_quorum<'a>(
     config: &Config,
     mut entries: impl Iterator<Item = &'a Message>,

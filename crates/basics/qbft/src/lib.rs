@@ -17,21 +17,21 @@
 //!                 └─────────────────────────────────┘
 //! ```
 //!
-//! The algorithm is that of H. Moniz, "The Istanbul BFT Consensus Algorithm" (2020, arXiv 2002.03613), with the
-//! messages, leaders and timers of Charon's `/charon/consensus/qbft/2.0.0`. Rules name the algorithm and line they
-//! implement, as "algorithm 2:4". Where Charon adds to the paper, only what keeps its proof is taken: a value is
-//! prepared after a [verdict](Input::Verdict), and no justification is ever waived.
+//! The algorithm is from the IBFT paper: H. Moniz, "The Istanbul BFT Consensus Algorithm" (2020, arXiv 2002.03613). The messages, leaders
+//! and timers are those of Charon's `/charon/consensus/qbft/2.0.0`. Each rule cites the paper's algorithm and line that it implements, as
+//! in "algorithm 2:4". Charon's additions to the paper are adopted only where they preserve its proof: a node sends a PREPARE only after a
+//! [verdict](Input::Verdict), and no justification is ever waived.
 //!
-//! Two rules are Phalanx's own, and apply only if the caller uses their inputs: [a first round without a leader](Input::PrepareOwn), and
-//! [rounds that a quorum skips](Input::Skip). docs/protocol/fast-protocol.md shows why the proof still holds.
+//! Two rules are specific to Phalanx, and apply only if the caller uses their inputs: [a first round without a leader](Input::PrepareOwn),
+//! and [rounds that a quorum skips](Input::Skip). docs/protocol/fast-protocol.md shows why the proof still holds.
 //!
-//! Never here: a clock, a socket, a signature, the value itself, persistence, randomness, another instance.
+//! Never here: clocks, sockets, signatures, the value itself (only its hash), persistence, randomness, other instances.
 //!
-//! Words: a *peer* is an operator's node; a *quorum* is ⌈2n/3⌉ distinct peers, of which f = ⌊(n−1)/3⌋ may be faulty; the
-//! *leader* of a round proposes; a value is *prepared* when a quorum sent PREPARE for it in one round; a message is
-//! *justified* when it contains the messages that its kind needs as proof; an *observer* sends no votes.
+//! Glossary: a *peer* is an operator's node. A *quorum* is ⌈2n/3⌉ distinct peers, and up to f = ⌊(n−1)/3⌋ peers may be faulty. The *leader*
+//! of a round proposes a value. A value is *prepared* when a quorum has sent a PREPARE for it in one round. A message is *justified* when
+//! it carries the messages that its kind requires as proof. An *observer* sends no votes.
 //!
-//! Read next: [`Input`] and [`Output`], then `instance.rs` and the algorithms beneath it.
+//! Read next: [`Input`] and [`Output`], then `instance.rs` and the algorithms in its submodules.
 
 #![forbid(unsafe_code)]
 

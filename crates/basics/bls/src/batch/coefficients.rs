@@ -1,10 +1,10 @@
-//! Unpredictable factors for linear combinations.
+//! Unpredictable coefficients for the random linear combinations that batch verification uses.
 
 use sha2::{Digest, Sha256};
 
 use super::mixture::{BASE, Factor};
 
-/// Bytes of one coefficient. An invalid batch passes with a probability of 2⁻⁶⁴.
+/// The size of one coefficient in bytes. With 64-bit coefficients, an invalid batch passes with probability 2⁻⁶⁴.
 pub(crate) const COEFFICIENT_BYTES: usize = 8;
 
 const LABEL: &[u8] = b"phalanx/bls/batch/v1";

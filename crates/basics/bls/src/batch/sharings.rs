@@ -15,7 +15,7 @@ use crate::{GroupPublicKey, PublicKey, SharePublicKey};
 /// The public keys of one validator, compressed.
 #[derive(Clone, Debug)]
 pub struct CompressedSharing<'a> {
-    /// The validator's own public key.
+    /// The validator's public key (the group key).
     pub group: &'a [u8; 48],
     /// The public keys of the validator's shares, in order from share 1.
     pub shares: Vec<&'a [u8; 48]>,

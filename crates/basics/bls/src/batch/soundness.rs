@@ -10,7 +10,7 @@ use crate::{HashedMessage, SecretKey};
 
 const MESSAGES: [&[u8]; 3] = [b"one", b"two", b"three"];
 
-/// A small generator of xorshift numbers.
+/// A small xorshift pseudo-random number generator.
 struct Random(u64);
 
 impl Random {
@@ -35,7 +35,7 @@ struct Claim {
     signature: blst_p2,
 }
 
-/// Keys, and their signatures of every message.
+/// A set of test keys, with each key's signature of every message.
 struct Signers {
     hashes: Vec<HashedMessage>,
     keys: Vec<min_pk::PublicKey>,

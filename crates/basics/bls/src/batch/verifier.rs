@@ -32,12 +32,12 @@ const MAX_TERMS_OF_SHORT_SUM: usize = 4;
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
     pub(crate) key: min_pk::PublicKey,
-    /// The message's number, from [`Verifier::message`].
+    /// The index of the signed message, as returned by [`Verifier::message`].
     pub(crate) message: usize,
     pub(crate) signature: min_pk::Signature,
 }
 
-/// The result for one entry.
+/// The result of verifying one entry's signature.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Verdict {
     pub(crate) holds: bool,
@@ -54,17 +54,17 @@ pub(crate) struct Verifier<'a> {
 }
 
 impl<'a> Verifier<'a> {
-    /// Creates a verifier that knows no message yet. Without `coefficients` for batch checks, it verifies each signature by itself.
+    /// Creates a verifier with no registered messages. Without `coefficients` for batch checks, it verifies each signature individually.
     pub(crate) fn new(coefficients: Option<Coefficients>) -> Verifier<'a> {
         Verifier { coefficients, message_numbers: BTreeMap::new(), hashes: Vec::new() }
     }
 
-    /// Registers a message, and returns the number by which entries refer to it.
+    /// Registers a message, and returns the index by which entries refer to it.
     pub(crate) fn message(&mut self, message: &'a [u8]) -> usize {
         self.message_with(message, None)
     }
 
-    /// Registers a message, and returns its number. If `hashed` is given, the message is not hashed again.
+    /// Registers a message, and returns its index. If `hashed` is given, the message is not hashed again.
     pub(crate) fn message_with(&mut self, message: &'a [u8], hashed: Option<&HashedMessage>) -> usize {
         *self.message_numbers.entry(message).or_insert_with(|| {
             let hashed = hashed.copied().unwrap_or_else(|| HashedMessage::new(message));

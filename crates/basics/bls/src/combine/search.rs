@@ -7,7 +7,7 @@
 //! 1. For each share, verify all its partial signatures in one batch. They all become Good, or they all become Suspect.
 //! 2. If an item has too few Good signatures, verify its Suspects by bisection.
 //! 3. Combine each item's Good signatures, and verify the results in one batch.
-//! 4. Judge each remaining Suspect: compare it with the signature that the Good signatures predict for its share.
+//! 4. Check each remaining Suspect: compare it with the signature that the Good signatures predict for its share.
 //! ```
 //!
 //! If enough shares have only valid signatures, step 2 has nothing to do. The search then costs one check per share and one check for the
@@ -48,7 +48,7 @@ impl Combination<'_> {
             }
         }
 
-        // For the tasks that are still unsettled, only a pairing check can tell which suspects are invalid.
+        // For the tasks that are still unsettled, only a pairing check can determine which suspects are invalid.
         self.verify_suspects(&unsettled);
     }
 

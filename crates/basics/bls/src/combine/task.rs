@@ -1,4 +1,5 @@
-//! A task is one validator's item in a batch, together with the status of each partial signature.
+//! Tracks one validator's partial signatures while a batch is being combined. A *task* is one item of the batch, together with the
+//! verification status of each of its partial signatures.
 
 use blst::{blst_p2, blst_p2_affine, min_pk};
 
@@ -8,7 +9,7 @@ use crate::lagrange::{Lagrange, Quorum, numbers};
 use crate::native::points::G2;
 use crate::{GroupPublicKey, GroupSignature, PartialSignature, ShareIndex, SharePublicKey, Signature};
 
-/// The status of a partial signature.
+/// The verification status of a partial signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PartialStatus {
     /// Not checked yet.
@@ -23,7 +24,7 @@ pub(super) enum PartialStatus {
 
 pub(super) struct Task<'a> {
     pub(super) key: &'a GroupPublicKey,
-    /// The number that the verifier has assigned to the signed message.
+    /// The index that the verifier assigned to the signed message.
     pub(super) message: usize,
     pub(super) partials: &'a [PartialSignature],
     /// The status of each entry of `partials`.

@@ -12,13 +12,13 @@ use blst::{
 
 use super::{Scalar, field};
 
-/// Bits of a scalar modulo r.
+/// The bit length of a scalar modulo the group order r.
 pub(crate) const SCALAR_BITS: usize = 255;
 
 /// The absolute value z of the BLS12-381 curve parameter. The order of the subgroup is `z⁴ − z² + 1`.
 pub(super) const Z: u64 = 0xd201_0000_0001_0000;
 
-/// A group of the curve. The default projective point is the identity.
+/// Point arithmetic in one of the BLS12-381 groups, G1 or G2. The default projective point is the identity.
 pub(crate) trait Curve {
     /// A point in affine coordinates, which are used for storage and encoding. The default is the identity.
     type Affine: Copy + Default;

@@ -58,7 +58,8 @@ impl TwoTermSum {
     /// the default affine point.
     pub(crate) fn evaluate_all(sums: &[TwoTermSum]) -> Vec<blst_p1_affine> {
         const WIDTH: usize = 5;
-        /// A wider window needs fewer additions, but a larger table. The table of G is built only once, so G gets a wider window than P.
+        /// The wNAF window width for the generator G. A wider window needs fewer additions but a larger table. G's table is built only
+        /// once, so G gets a wider window than the other points.
         const GENERATOR_WIDTH: usize = 8;
         static GENERATOR: LazyLock<[Vec<blst_p1_affine>; 2]> =
             LazyLock::new(|| with_z_squared(odd_multiples::<G1>(&[generator()], GENERATOR_WIDTH)));

@@ -331,7 +331,8 @@ fn a_liar_is_named_although_the_group_key_is_another_validators() {
     assert!(outcomes.iter().all(|outcome| outcome.culprits == [share(2)]));
 }
 
-/// Each partial is right for its share's key, but the keys are not of one sharing: none tells anything of another.
+/// Each partial signature is valid under its share's key, but the keys belong to different sharings. So no signature can be predicted from
+/// the others, and no share is blamed.
 #[test]
 fn nobody_is_named_where_the_share_keys_do_not_belong_together() {
     let (mut validator, mut other) = (Validator::new(1, THRESHOLD, 4), Validator::new(2, THRESHOLD, 4));

@@ -1,4 +1,4 @@
-//! Bits, which JSON writes as the hex of their SSZ.
+//! SSZ bitlists and bitvectors. Their JSON form is their SSZ encoding in hex.
 
 use libssz::{SszDecode as _, SszEncode as _};
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
@@ -15,26 +15,26 @@ use super::bytes::HexVisitor;
 pub struct Bitlist<const N: usize>(SszBitlist<N>);
 
 impl<const N: usize> Bitlist<N> {
-    /// The bits, in order.
+    /// Creates a bitlist from the given bits, in order.
     ///
     /// # Errors
-    /// There are more than `N`.
+    /// There are more than `N` bits.
     pub fn from_bits(bits: &[bool]) -> Result<Self, WrongLength> {
         let list = SszBitlist::try_from(bits.to_vec());
         list.map(Bitlist).map_err(|_| WrongLength { limit: N, found: bits.len() })
     }
 
-    /// The bits, in order.
+    /// Iterates over the bits in order.
     pub fn iter(&self) -> impl Iterator<Item = bool> + '_ {
         (0..self.0.len()).map(|position| self.0.get(position) == Some(true))
     }
 
-    /// How many bits there are.
+    /// Returns the number of bits, set or not.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there is no bit at all.
+    /// Whether the list has length zero.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -49,7 +49,7 @@ impl<const N: usize> Bitvector<N> {
     /// Sets the bit at `position`.
     ///
     /// # Errors
-    /// There is no such bit.
+    /// `position` is out of range.
     pub fn set(&mut self, position: usize) -> Result<(), WrongLength> {
         let found = position.saturating_add(1);
         self.0.set(position, true).map(drop).map_err(|_| WrongLength { limit: N, found })

@@ -1,4 +1,4 @@
-//! Bytes, which JSON writes as one hex string.
+//! SSZ byte lists and byte vectors. Their JSON form is a single hex string.
 
 use std::fmt;
 use std::ops::Deref;
@@ -14,7 +14,7 @@ use super::WrongLength;
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ByteList<const N: usize>(Vec<u8>);
 
-/// `ByteVector[N]`: exactly `N` bytes, for those too long to lie on the stack, such as a blob.
+/// `ByteVector[N]`: exactly `N` bytes on the heap, for values that are too large for the stack, such as blobs.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ByteVector<const N: usize>(Vec<u8>);
 
@@ -153,7 +153,7 @@ macro_rules! bytes_in_common {
 bytes_in_common!(ByteList);
 bytes_in_common!(ByteVector);
 
-/// Reads `0x` and hex digits into at most `limit` bytes.
+/// A serde visitor that decodes a `0x`-prefixed hex string into at most `limit` bytes.
 pub(super) struct HexVisitor {
     pub(super) limit: usize,
 }

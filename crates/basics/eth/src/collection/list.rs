@@ -1,4 +1,4 @@
-//! Up to `N` items.
+//! The SSZ list type, which holds up to `N` items.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::WrongLength;
 
-/// `List[T, N]`: up to `N` items. Reads like a slice.
+/// `List[T, N]`: up to `N` items. Dereferences to a slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct List<T, const N: usize>(SszList<T, N>);
 
@@ -20,7 +20,7 @@ impl<T, const N: usize> List<T, N> {
     /// Appends an item.
     ///
     /// # Errors
-    /// The list is full; it is unchanged.
+    /// The list is full, in which case it is left unchanged.
     pub fn push(&mut self, item: T) -> Result<(), WrongLength> {
         self.0.push(item).map_err(|_| WrongLength { limit: N, found: N + 1 })
     }

@@ -1,5 +1,5 @@
-//! Collections whose type has no limit, so that a later fork may raise it without changing roots (EIP-7916). What a
-//! message may have is limited by its size.
+//! Progressive SSZ collections (EIP-7916). Their types have no length limit, so a later fork can raise a limit without changing any roots.
+//! Their length is bounded only by the message size.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -14,18 +14,19 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::WrongLength;
 use super::bytes::HexVisitor;
 
-/// `MAX_PAYLOAD_SIZE`: the network has no longer message, so no longer bytes or bits are read.
+/// The maximum size of a progressive byte list or bitlist to decode. This is `MAX_PAYLOAD_SIZE`, the largest message that the network
+/// allows.
 const LONGEST: usize = 10_485_760;
 
-/// `ProgressiveList[T]`. Reads like a slice.
+/// `ProgressiveList[T]`: a list whose type has no length limit. Dereferences to a slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProgressiveList<T>(libssz_types::ProgressiveList<T>);
 
-/// `ProgressiveByteList`, such as a transaction.
+/// `ProgressiveByteList`: a byte list whose type has no length limit, such as a transaction.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ProgressiveBytes(Vec<u8>);
 
-/// `ProgressiveBitList`.
+/// `ProgressiveBitList`: a bitlist whose type has no length limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot)]
 #[ssz(transparent)]
 pub struct ProgressiveBits(libssz_types::ProgressiveBitlist);

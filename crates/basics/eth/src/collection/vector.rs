@@ -1,4 +1,4 @@
-//! Exactly `N` items.
+//! The SSZ vector type, which holds exactly `N` items.
 
 use std::ops::Deref;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{List, WrongLength};
 
-/// `Vector[T, N]`: exactly `N` items. Reads like a slice.
+/// `Vector[T, N]`: exactly `N` items. Dereferences to a slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vector<T, const N: usize>(SszVector<T, N>);
 

@@ -1,5 +1,5 @@
-//! Containers of Gloas that are the same in every preset: the payload, which is now separate from the block, and the
-//! bid by which a block is bound to it (EIP-7732).
+//! Gloas containers that are the same in every preset: the execution payload, which is separate from the block, and the bid that commits a
+//! block to its payload (EIP-7732).
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -13,49 +13,49 @@ use crate::{
     Root, SignatureBytes, Slot, Uint256, ValidatorIndex,
 };
 
-/// `BUILDER_INDEX_SELF_BUILD`: the builder in the bid of a proposer that builds the payload itself.
+/// `BUILDER_INDEX_SELF_BUILD`: the builder index that a bid has when the proposer builds the payload itself.
 pub const SELF_BUILD: u64 = u64::MAX;
 
-/// Proofs for the cells of a block's blobs; `FIELD_ELEMENTS_PER_EXT_BLOB * MAX_BLOB_COMMITMENTS_PER_BLOCK`.
+/// The KZG proofs for the cells of a block's blobs. The limit is `FIELD_ELEMENTS_PER_EXT_BLOB * MAX_BLOB_COMMITMENTS_PER_BLOCK`.
 pub type CellProofs = List<KzgProof, 33_554_432>;
 /// A block's blobs, each of `FIELD_ELEMENTS_PER_BLOB` elements of 32 bytes.
 pub type Blobs = List<ByteVector<BLOB_BYTES>, MAX_BLOBS>;
 
-/// A vote with the validators listed.
+/// An attestation that lists its attesters by validator index.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 #[ssz(progressive_container)]
 pub struct IndexedAttestation {
-    /// The validators that voted.
+    /// The indices of the attesting validators.
     pub attesting_indices: ProgressiveList<ValidatorIndex>,
-    /// The vote.
+    /// The attestation data that was signed.
     pub data: AttestationData,
-    /// Aggregate of their signatures.
+    /// The aggregate signature of the attesting validators.
     pub signature: SignatureBytes,
 }
 
-/// The proof that validators signed two votes which contradict each other.
+/// Proof that validators signed two conflicting attestations.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct AttesterSlashing {
-    /// One vote.
+    /// The first of the two conflicting attestations.
     pub attestation_1: IndexedAttestation,
-    /// The other.
+    /// The second of the two conflicting attestations.
     pub attestation_2: IndexedAttestation,
 }
 
-/// A deposit of a builder (EIP-8282).
+/// A builder's deposit request (EIP-8282).
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BuilderDepositRequest {
     /// The builder's key.
     pub pubkey: PublicKeyBytes,
-    /// Where its balance goes in the end.
+    /// The credentials that determine where the builder's balance is withdrawn to.
     pub withdrawal_credentials: Hash32,
-    /// How much, Gwei.
+    /// The deposit amount, in Gwei.
     #[serde(with = "quoted_u64")]
     pub amount: u64,
     /// Signature over the deposit message.
@@ -67,13 +67,13 @@ pub struct BuilderDepositRequest {
     Clone, Copy, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BuilderExitRequest {
-    /// The address that requested it.
+    /// The execution address that requested the exit.
     pub source_address: Address,
     /// The builder's key.
     pub pubkey: PublicKeyBytes,
 }
 
-/// The requests of the execution layer to the beacon chain.
+/// The requests that an execution payload makes to the beacon chain.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
@@ -85,40 +85,40 @@ pub struct ExecutionRequests {
     pub withdrawals: ProgressiveList<WithdrawalRequest>,
     /// Consolidations.
     pub consolidations: ProgressiveList<ConsolidationRequest>,
-    /// Deposits of builders.
+    /// Builder deposit requests.
     pub builder_deposits: ProgressiveList<BuilderDepositRequest>,
-    /// Exits of builders.
+    /// Builder exit requests.
     pub builder_exits: ProgressiveList<BuilderExitRequest>,
 }
 
-/// What a builder, or the proposer itself, offers: the payload it binds itself to, and what it pays. A block has one.
+/// An offer by a builder, or by the proposer itself, that commits to a payload and states the payment for it. Every block contains one bid.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 #[ssz(progressive_container)]
 pub struct ExecutionPayloadBid {
-    /// The execution block that the payload builds on.
+    /// The hash of the execution block that the payload builds on.
     pub parent_block_hash: Hash32,
-    /// The beacon block that the block builds on.
+    /// The root of the parent beacon block.
     pub parent_block_root: Root,
     /// The payload's hash.
     pub block_hash: Hash32,
-    /// The beacon chain's randomness before it.
+    /// The beacon chain's RANDAO mix before this block.
     pub prev_randao: Hash32,
-    /// Where the builder's payment goes.
+    /// The address that receives the builder's payment.
     pub fee_recipient: Address,
-    /// Gas the payload may use.
+    /// The payload's gas limit.
     #[serde(with = "quoted_u64")]
     pub gas_limit: u64,
-    /// The builder; [`SELF_BUILD`] for the proposer itself.
+    /// The builder's index, or [`SELF_BUILD`] if the proposer built the payload.
     #[serde(with = "quoted_u64")]
     pub builder_index: u64,
     /// The block's slot.
     pub slot: Slot,
-    /// What the beacon chain takes from the builder for the proposer, Gwei.
+    /// The amount that the beacon chain transfers from the builder to the proposer, in Gwei.
     #[serde(with = "quoted_u64")]
     pub value: u64,
-    /// What the builder promises to pay on the execution layer, Gwei. Nothing enforces it.
+    /// The amount that the builder promises to pay on the execution layer, in Gwei. The chain does not enforce this payment.
     #[serde(with = "quoted_u64")]
     pub execution_payment: u64,
     /// Commitments to the payload's blobs.
@@ -134,13 +134,13 @@ pub struct ExecutionPayloadBid {
 pub struct SignedExecutionPayloadBid {
     /// The bid.
     pub message: ExecutionPayloadBid,
-    /// Signature over it, domain [`BeaconBuilder`](crate::DomainType::BeaconBuilder); the point at infinity in a bid of
-    /// the proposer itself.
+    /// The builder's signature over the bid, in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain. It is the point at infinity
+    /// if the proposer built the payload.
     pub signature: SignatureBytes,
 }
 
 impl SignedExecutionPayloadBid {
-    /// What the builder offers. `None` if the proposer has built the payload itself.
+    /// Returns the builder's payment and signature, or `None` if the proposer built the payload itself.
     pub fn of_builder(&self) -> Option<crate::BuilderBid> {
         if self.message.builder_index == SELF_BUILD {
             return None;
@@ -160,54 +160,54 @@ impl SignedExecutionPayloadBid {
 )]
 #[ssz(progressive_container)]
 pub struct ExecutionPayload {
-    /// The execution block it builds on.
+    /// The hash of the parent execution block.
     pub parent_hash: Hash32,
-    /// Where fees go.
+    /// The address that receives the transaction fees.
     pub fee_recipient: Address,
-    /// Root of the execution state after it.
+    /// The execution state root after this block.
     pub state_root: Hash32,
-    /// Root of its receipts.
+    /// The root of the block's transaction receipts.
     pub receipts_root: Hash32,
-    /// Filter of its logs; `BYTES_PER_LOGS_BLOOM`.
+    /// The Bloom filter of the block's logs. Its size is `BYTES_PER_LOGS_BLOOM`.
     pub logs_bloom: ByteVector<256>,
-    /// The beacon chain's randomness before it.
+    /// The beacon chain's RANDAO mix before this block.
     pub prev_randao: Hash32,
-    /// Its number.
+    /// The execution block number.
     #[serde(with = "quoted_u64")]
     pub block_number: u64,
-    /// Gas it may use.
+    /// The block's gas limit.
     #[serde(with = "quoted_u64")]
     pub gas_limit: u64,
-    /// Gas it does use.
+    /// The gas used by the block's transactions.
     #[serde(with = "quoted_u64")]
     pub gas_used: u64,
-    /// Unix time, seconds.
+    /// The block's Unix timestamp, in seconds.
     #[serde(with = "quoted_u64")]
     pub timestamp: u64,
-    /// The builder's extra data; `MAX_EXTRA_DATA_BYTES`.
+    /// Arbitrary data from the block's builder, up to `MAX_EXTRA_DATA_BYTES`.
     pub extra_data: ByteList<32>,
-    /// Wei burnt per gas.
+    /// The base fee that is burnt per unit of gas, in Wei.
     pub base_fee_per_gas: Uint256,
-    /// Its hash.
+    /// The execution block's hash.
     pub block_hash: Hash32,
-    /// Its transactions.
+    /// The block's encoded transactions.
     pub transactions: ProgressiveList<ProgressiveBytes>,
-    /// Its withdrawals.
+    /// The withdrawals that the block pays out.
     pub withdrawals: ProgressiveList<Withdrawal>,
-    /// Gas its blobs use.
+    /// The blob gas used by this block.
     #[serde(with = "quoted_u64")]
     pub blob_gas_used: u64,
-    /// Gas that blobs before it used above the target.
+    /// The accumulated blob gas that earlier blocks used above the target.
     #[serde(with = "quoted_u64")]
     pub excess_blob_gas: u64,
-    /// The accounts and storage it touches (EIP-7928).
+    /// The accounts and storage that the block accesses (EIP-7928).
     pub block_access_list: ProgressiveBytes,
     /// The beacon block's slot (EIP-7843).
     #[serde(with = "quoted_u64")]
     pub slot_number: u64,
 }
 
-/// The payload that a block's bid promised. Whoever made the bid signs it and publishes it after the block.
+/// The payload that a block's bid committed to. The bidder signs this envelope and publishes it after the block.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
@@ -215,19 +215,19 @@ pub struct ExecutionPayload {
 pub struct ExecutionPayloadEnvelope {
     /// The payload.
     pub payload: ExecutionPayload,
-    /// Its requests to the beacon chain.
+    /// The payload's requests to the beacon chain.
     pub execution_requests: ExecutionRequests,
-    /// The builder; [`SELF_BUILD`] for the proposer itself.
+    /// The builder's index, or [`SELF_BUILD`] if the proposer built the payload.
     #[serde(with = "quoted_u64")]
     pub builder_index: u64,
-    /// The block whose bid promised it.
+    /// The root of the beacon block whose bid committed to this payload.
     pub beacon_block_root: Root,
-    /// That block's parent.
+    /// The parent root of the beacon block that this payload belongs to.
     pub parent_beacon_block_root: Root,
 }
 
 impl ExecutionPayloadEnvelope {
-    /// Whether this is the payload that the bid in a block promised, in all that can be told without the chain's state.
+    /// Whether this envelope matches `bid` and `block` in every field that can be checked without the beacon state.
     pub fn is_promised_by(&self, bid: &ExecutionPayloadBid, block: &BeaconBlockHeader) -> bool {
         let payload = &self.payload;
         self.beacon_block_root == block.root()
@@ -242,15 +242,15 @@ impl ExecutionPayloadEnvelope {
     }
 }
 
-/// An envelope with its builder's signature.
+/// A payload envelope with its builder's signature.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SignedExecutionPayloadEnvelope {
     /// The envelope.
     pub message: ExecutionPayloadEnvelope,
-    /// Signature over it, domain [`BeaconBuilder`](crate::DomainType::BeaconBuilder) of the slot's epoch. The proposer
-    /// signs what it built itself.
+    /// The signature over the envelope, in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain of the slot's epoch. The proposer
+    /// signs if it built the payload itself.
     pub signature: SignatureBytes,
 }
 

@@ -1,6 +1,6 @@
-//! Containers with the mainnet preset's sizes.
+//! The preset-dependent containers, compiled with the sizes of the mainnet preset.
 
-/// The sizes.
+/// The size constants of the mainnet preset.
 pub mod preset {
     use crate::Preset;
 
@@ -8,13 +8,13 @@ pub mod preset {
     pub const PRESET: Preset = Preset::Mainnet;
     /// `MAX_COMMITTEES_PER_SLOT`.
     pub const COMMITTEES_PER_SLOT: usize = 64;
-    /// Validators in a slot at most: `MAX_VALIDATORS_PER_COMMITTEE` in each committee.
+    /// The maximum number of attesters per slot: `MAX_VALIDATORS_PER_COMMITTEE` for each committee.
     pub const VALIDATORS_PER_SLOT: usize = 2048 * COMMITTEES_PER_SLOT;
     /// `SYNC_COMMITTEE_SIZE`.
     pub const SYNC_COMMITTEE_SIZE: usize = 512;
-    /// `SYNC_COMMITTEE_SIZE` over `SYNC_COMMITTEE_SUBNET_COUNT`.
+    /// `SYNC_COMMITTEE_SIZE` divided by `SYNC_COMMITTEE_SUBNET_COUNT`.
     pub const SYNC_SUBCOMMITTEE_SIZE: usize = SYNC_COMMITTEE_SIZE / 4;
-    /// `PTC_SIZE`.
+    /// `PTC_SIZE`: the number of members of the payload timeliness committee.
     pub const PTC_SIZE: usize = 512;
     /// `MAX_WITHDRAWALS_PER_PAYLOAD`.
     pub const WITHDRAWALS_PER_PAYLOAD: usize = 16;

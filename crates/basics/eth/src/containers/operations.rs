@@ -10,17 +10,17 @@ use crate::{
     ValidatorIndex,
 };
 
-/// A vote on the deposit contract's state, unused since Electra's deposits come as requests.
+/// A proposer's vote on the deposit contract's state. It is unused since Electra, where deposits arrive as execution requests.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct Eth1Data {
     /// Root of the deposit contract's tree.
     pub deposit_root: Root,
-    /// Deposits in the tree.
+    /// The number of deposits in the deposit contract's tree.
     #[serde(with = "quoted_u64")]
     pub deposit_count: u64,
-    /// The execution block voted for.
+    /// The hash of the execution block that the proposer votes for.
     pub block_hash: Hash32,
 }
 
@@ -29,18 +29,18 @@ pub struct Eth1Data {
     Clone, Copy, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct ProposerSlashing {
-    /// One block.
+    /// The first of the two conflicting block headers.
     pub signed_header_1: SignedBeaconBlockHeader,
-    /// The other.
+    /// The second of the two conflicting block headers.
     pub signed_header_2: SignedBeaconBlockHeader,
 }
 
-/// A deposit proved against [`Eth1Data`].
+/// A deposit with its Merkle proof against [`Eth1Data`].
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct Deposit {
-    /// The branch of the deposit contract's tree, and the number of leaves.
+    /// The Merkle branch in the deposit contract's tree, followed by the number of leaves.
     pub proof: Vector<Root, 33>,
     /// The deposit.
     pub data: DepositData,
@@ -59,30 +59,30 @@ pub struct BlsToExecutionChange {
     pub to_execution_address: Address,
 }
 
-/// A signed change of credentials.
+/// A signed change of withdrawal credentials.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SignedBlsToExecutionChange {
-    /// The change.
+    /// The change of withdrawal credentials.
     pub message: BlsToExecutionChange,
-    /// Signature of the withdrawal key.
+    /// The signature by the old BLS withdrawal key.
     pub signature: SignatureBytes,
 }
 
-/// A payment from the beacon chain to an address.
+/// A withdrawal from the beacon chain to an execution address.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct Withdrawal {
-    /// The withdrawal's number.
+    /// The withdrawal's sequence number.
     #[serde(with = "quoted_u64")]
     pub index: u64,
-    /// The validator paid out.
+    /// The validator whose balance is withdrawn.
     pub validator_index: ValidatorIndex,
     /// The recipient.
     pub address: Address,
-    /// How much, Gwei.
+    /// The withdrawn amount, in Gwei.
     #[serde(with = "quoted_u64")]
     pub amount: u64,
 }
@@ -94,14 +94,14 @@ pub struct Withdrawal {
 pub struct DepositRequest {
     /// The validator's key.
     pub pubkey: PublicKeyBytes,
-    /// Where withdrawals go.
+    /// The credentials that determine where the validator's withdrawals go.
     pub withdrawal_credentials: Hash32,
-    /// How much, Gwei.
+    /// The deposit amount, in Gwei.
     #[serde(with = "quoted_u64")]
     pub amount: u64,
     /// Signature over the deposit message.
     pub signature: SignatureBytes,
-    /// The deposit's number.
+    /// The deposit's sequence number.
     #[serde(with = "quoted_u64")]
     pub index: u64,
 }
@@ -111,11 +111,11 @@ pub struct DepositRequest {
     Clone, Copy, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct WithdrawalRequest {
-    /// The address that requested it.
+    /// The execution address that sent the request.
     pub source_address: Address,
     /// The validator.
     pub validator_pubkey: PublicKeyBytes,
-    /// How much, Gwei; zero for an exit.
+    /// The amount to withdraw, in Gwei. Zero requests a full exit.
     #[serde(with = "quoted_u64")]
     pub amount: u64,
 }
@@ -125,23 +125,23 @@ pub struct WithdrawalRequest {
     Clone, Copy, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct ConsolidationRequest {
-    /// The address that requested it.
+    /// The execution address that sent the request.
     pub source_address: Address,
     /// The validator that exits.
     pub source_pubkey: PublicKeyBytes,
-    /// The validator that receives its balance.
+    /// The validator that receives the source validator's balance.
     pub target_pubkey: PublicKeyBytes,
 }
 
-/// The requests of the execution layer to the beacon chain (EIP-7685).
+/// The requests that an execution payload makes to the beacon chain (EIP-7685).
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct ExecutionRequests {
-    /// Deposits; `MAX_DEPOSIT_REQUESTS_PER_PAYLOAD`.
+    /// Deposit requests, up to `MAX_DEPOSIT_REQUESTS_PER_PAYLOAD`.
     pub deposits: List<DepositRequest, 8192>,
-    /// Withdrawals and exits; `MAX_WITHDRAWAL_REQUESTS_PER_PAYLOAD`.
+    /// Withdrawal and exit requests, up to `MAX_WITHDRAWAL_REQUESTS_PER_PAYLOAD`.
     pub withdrawals: List<WithdrawalRequest, 16>,
-    /// Consolidations; `MAX_CONSOLIDATION_REQUESTS_PER_PAYLOAD`.
+    /// Consolidation requests, up to `MAX_CONSOLIDATION_REQUESTS_PER_PAYLOAD`.
     pub consolidations: List<ConsolidationRequest, 2>,
 }

@@ -1,4 +1,4 @@
-//! Byte strings of a fixed length.
+//! Newtypes for fixed-length byte strings, such as roots, keys and addresses.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use std::str::FromStr;
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A text is not the hex of a byte string of this length.
+/// The error for a string that is not valid hex of the expected length.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HexError {
     expected_bytes: usize,
@@ -29,7 +29,7 @@ macro_rules! byte_string {
         pub struct $name(pub [u8; $length]);
 
         impl $name {
-            /// All bytes zero.
+            /// The all-zero value.
             pub const ZERO: $name = $name([0; $length]);
 
             /// The bytes.
@@ -117,23 +117,22 @@ byte_string!(
     32
 );
 byte_string!(
-    /// A compressed BLS public key, not checked to be a point.
+    /// A compressed BLS public key. The bytes are not checked to be a valid curve point.
     PublicKeyBytes,
     48
 );
 byte_string!(
-    /// A compressed BLS signature, not checked to be a point.
+    /// A compressed BLS signature. The bytes are not checked to be a valid curve point.
     SignatureBytes,
     96
 );
 byte_string!(
-    /// An execution layer address. Read in upper and lower case without checking the checksum (EIP-55); written in
-    /// lower case.
+    /// An execution layer address. Parsing accepts any case and does not verify the EIP-55 checksum. Output is lower case.
     Address,
     20
 );
 byte_string!(
-    /// 32 bytes other than a hash tree root: a hash of the execution layer, withdrawal credentials, randomness.
+    /// A 32-byte value that is not a hash tree root, such as an execution layer hash, withdrawal credentials or randomness.
     Hash32,
     32
 );
@@ -143,18 +142,18 @@ byte_string!(
     32
 );
 byte_string!(
-    /// A commitment to a blob (EIP-4844), not checked to be a point.
+    /// A KZG commitment to a blob (EIP-4844). The bytes are not checked to be a valid curve point.
     KzgCommitment,
     48
 );
 byte_string!(
-    /// A proof for a blob (EIP-4844) or one of its cells (EIP-7594), not checked to be a point.
+    /// A KZG proof for a blob (EIP-4844) or one of its cells (EIP-7594). The bytes are not checked to be a valid curve point.
     KzgProof,
     48
 );
 
 impl SignatureBytes {
-    /// The point at infinity: the aggregate of no signature at all, such as that of an empty sync committee.
+    /// The point at infinity, which is the aggregate of zero signatures, as in a sync aggregate without participants.
     pub const INFINITY: SignatureBytes = {
         let mut bytes = [0; 96];
         bytes[0] = 0xC0;

@@ -1,4 +1,4 @@
-//! Slots, epochs and indices.
+//! Newtypes for slots, epochs and indices.
 
 use std::fmt;
 use std::str::FromStr;
@@ -67,7 +67,7 @@ number!(
     ValidatorIndex
 );
 number!(
-    /// A committee's number within its slot.
+    /// The index of an attestation committee within its slot.
     CommitteeIndex
 );
 number!(
@@ -75,18 +75,18 @@ number!(
     SyncCommitteePosition
 );
 number!(
-    /// A quarter of the sync committee.
+    /// The index of one of the four sync subcommittees.
     SubcommitteeIndex
 );
 
-/// A `u64` as the Beacon API writes it: a quoted decimal. Unquoted numbers are accepted too.
+/// Serde helpers that encode a `u64` as a quoted decimal, as the Beacon API does. Unquoted numbers are accepted too.
 pub mod quoted_u64 {
     use super::*;
 
-    /// Writes the quoted decimal.
+    /// Serializes the number as a quoted decimal.
     ///
     /// # Errors
-    /// Only those of the serializer.
+    /// Fails only if the serializer fails.
     pub fn serialize<S: Serializer>(value: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(value)
     }

@@ -1,5 +1,5 @@
-//! A block without the payload and the blobs that its proposer's own beacon node has built. The signature is the same as for the whole
-//! block, so only the node that built the block needs them.
+//! Blinds a locally built block by removing its payload and blobs. The blinded block has the same signature as the full block, so only the
+//! node whose beacon node built the block needs to hold them.
 
 use super::envelope::{append, offsets};
 use super::{OwnPayload, Proposal, payload};
@@ -7,19 +7,19 @@ use crate::containers::{mainnet, minimal};
 use crate::fork::BlockForm;
 use crate::{Address, Container, DecodeError, Fork, Preset, Root};
 
-/// What a node says of the payload envelope that it holds (Gloas). The block does not show these fields. They are compared with the
-/// envelope before the envelope is signed, see [`Proposal::is_blinded_form_of`].
+/// A node's claims about the payload envelope that it holds (Gloas). The block does not reveal these fields, so they are compared with the
+/// envelope before it is signed. See [`Proposal::is_blinded_form_of`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EnvelopeSummary {
     /// Root of the envelope.
     pub root: Root,
-    /// Where the payload's fees go.
+    /// The address that receives the payload's fees.
     pub fee_recipient: Address,
     /// Whether the payload has no transactions.
     pub is_empty: bool,
 }
 
-/// Runs the code with `$containers` as the module of the preset's containers.
+/// Evaluates `$code` with `$containers` as an alias for the given preset's Electra container module.
 macro_rules! sized {
     ($preset:expr, $containers:ident => $code:expr) => {
         match $preset {
@@ -36,8 +36,8 @@ macro_rules! sized {
 }
 
 impl Proposal {
-    /// The block without payload and blobs, marked as one whose payload a node holds. `None` if it is blinded already, or if its payload or
-    /// blobs could not be published: blinding would hide that from those who check it.
+    /// Returns the block without its payload and blobs, marked as having its payload held by a node. Returns `None` if the block is already
+    /// blinded, or if its payload or blobs could not be published, because blinding would hide that defect from the nodes that validate it.
     pub fn blind(&self) -> Option<Proposal> {
         if self.blinded() || !self.has_payload() || !self.blobs_fit() || self.parts.lacks_blobs {
             return None;
@@ -59,10 +59,12 @@ impl Proposal {
         blinded.ok()
     }
 
-    /// Decodes what [`Proposal::to_ssz`] and [`Proposal::envelope_summary`] return for a block whose payload a node holds.
+    /// Decodes a blinded block whose payload is held by a node, from the outputs of [`Proposal::to_ssz`] and
+    /// [`Proposal::envelope_summary`].
     ///
     /// # Errors
-    /// The bytes are invalid, the summary is missing from Gloas on or present before, or a builder has the payload.
+    /// The bytes are invalid, the payload is a builder's, or `summary` does not match the fork. It is required from Gloas on, and not
+    /// allowed before.
     pub fn from_held_ssz(
         preset: Preset,
         fork: Fork,
@@ -88,7 +90,8 @@ impl Proposal {
         Ok(proposal)
     }
 
-    /// This block with the envelope that a node has held, without blobs (Gloas). `None` if the envelope is not this block's.
+    /// Reattaches a held payload envelope to this blinded block, without the blobs (Gloas). Returns `None` if the envelope does not belong
+    /// to this block.
     pub fn with_envelope(&self, payload: &OwnPayload) -> Option<Proposal> {
         const FOUR_OFFSETS: usize = 16;
         let envelope = payload.envelope().to_ssz();
@@ -105,19 +108,20 @@ impl Proposal {
             .filter(|whole| self.is_blinded_form_of(whole))
     }
 
-    /// Whether the block is blinded, and its payload is with the node that built it and not with a builder.
+    /// Whether the block is blinded and its payload is held by the node that built it, rather than by a builder.
     pub fn is_payload_held(&self) -> bool {
         self.is_payload_held
     }
 
-    /// The summary of the proposer's own payload envelope (Gloas), whether the envelope is here or held by a node.
+    /// Returns the summary of the self-built payload envelope (Gloas), whether this proposal includes the envelope or a node holds it.
     pub fn envelope_summary(&self) -> Option<EnvelopeSummary> {
         let fee_recipient = self.fee_recipient();
         let is_empty = self.is_payload_empty();
         self.own_payload_root().map(|root| EnvelopeSummary { root, fee_recipient, is_empty })
     }
 
-    /// Whether `whole` is this block with the payload that a node holds, and all that was said of the payload is true.
+    /// Whether `whole` is the full version of this blinded block, whose payload a node holds. Also checks that the actual payload matches
+    /// this block's envelope summary.
     pub fn is_blinded_form_of(&self, whole: &Proposal) -> bool {
         self.is_payload_held
             && !whole.blinded()

@@ -1,5 +1,5 @@
-//! Counts the blobs in the SSZ of block contents without decoding them. Any bytes are a valid blob in SSZ, and a decoded copy of them would
-//! cost megabytes of fresh memory while the block is due.
+//! Counts the blobs in SSZ-encoded block contents without decoding them. SSZ accepts any bytes as a blob, and decoding would allocate
+//! megabytes while the proposal is time-critical.
 
 use super::envelope::offsets;
 

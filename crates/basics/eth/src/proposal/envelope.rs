@@ -1,4 +1,4 @@
-//! Adds a signature to a proposal's SSZ and removes it, without decoding the block.
+//! Inserts a signature into a proposal's SSZ, or removes it, without decoding the block.
 //!
 //! ```text
 //!   BlindedBeaconBlock         block
@@ -7,7 +7,7 @@
 //!   SignedBlockContents        12 proofs+100 blobs+100         100 signature block, proofs, blobs
 //! ```
 //!
-//! The numbers and the words before the gap are offsets of four bytes each.
+//! In these layouts, each number is a four-byte offset. So are `proofs` and `blobs` in the middle column.
 
 use libssz::DecodeError as SszError;
 
@@ -15,9 +15,9 @@ use crate::{DecodeError, SignatureBytes};
 
 /// Size of an offset in bytes.
 const OFFSET: usize = 4;
-/// The bytes that a signature adds: the offset of the block, and the signature.
+/// The number of bytes that signing adds: 4 for the block's offset, and 96 for the signature.
 const SIGNED: u32 = 100;
-/// Where the block begins in block contents: after three offsets.
+/// The position of the block within SSZ-encoded block contents, which start with three offsets.
 pub(super) const CONTENTS: u32 = 12;
 
 /// Adds the signature to the SSZ of a valid proposal.
@@ -34,7 +34,8 @@ pub(super) fn close(blinded: bool, unsigned: &[u8], signature: &SignatureBytes) 
     signed
 }
 
-/// Removes the signature. Checks the bytes that it drops; the caller decodes the rest.
+/// Splits a signed proposal's SSZ into the unsigned SSZ and the signature. Validates only the bytes that it removes, so the caller must
+/// decode the rest.
 pub(super) fn open(blinded: bool, signed: &[u8]) -> Result<(Vec<u8>, SignatureBytes), DecodeError> {
     let mut unsigned = Vec::with_capacity(signed.len());
     let mut rest = signed;
@@ -61,7 +62,7 @@ fn expect(found: u32, expected: u32) -> Result<(), SszError> {
     Err(SszError::InvalidFirstOffset { expected: expected as usize, got: found as usize })
 }
 
-/// Reads the offsets at the front.
+/// Reads `N` SSZ offsets from the front of `bytes`, and advances past them.
 pub(super) fn offsets<const N: usize>(bytes: &mut &[u8]) -> Result<[u32; N], SszError> {
     let mut found = [0; N];
     for offset in &mut found {

@@ -1,30 +1,30 @@
-//! The container type of a proposal's bytes, chosen at run time, and the operations on it.
+//! Selects a proposal's container type at run time, and dispatches decoding and encoding to it.
 
 use super::{Form, ProposalContainer, ProposalParts};
 use crate::containers::{mainnet, minimal};
 use crate::fork::BlockForm;
 use crate::{Container, DecodeError, Preset};
 
-/// The operations on one [`ProposalContainer`], as plain functions.
+/// A table of the decoding and encoding functions for one [`ProposalContainer`] type.
 #[derive(Clone, Copy)]
 pub(super) struct Layout {
-    /// Checks SSZ.
+    /// Validates a proposal's SSZ, and extracts the fields that are read before signing.
     pub(super) decode: fn(&[u8]) -> Result<ProposalParts, DecodeError>,
-    /// JSON to SSZ.
+    /// Converts an unsigned proposal from JSON to SSZ, and extracts its fields.
     pub(super) from_json: fn(&[u8]) -> Result<Checked, DecodeError>,
-    /// SSZ to JSON.
+    /// Converts an unsigned proposal from SSZ to JSON.
     pub(super) to_json: fn(&[u8]) -> Result<Vec<u8>, DecodeError>,
-    /// Signed JSON to signed SSZ.
+    /// Converts a signed proposal from JSON to SSZ.
     pub(super) signed_from_json: fn(&[u8]) -> Result<Vec<u8>, DecodeError>,
-    /// Signed SSZ to signed JSON.
+    /// Converts a signed proposal from SSZ to JSON.
     pub(super) signed_to_json: fn(&[u8]) -> Result<Vec<u8>, DecodeError>,
 }
 
-/// Valid SSZ, and the fields read from it.
+/// A proposal's validated SSZ, with the fields extracted from it.
 pub(super) type Checked = (Vec<u8>, ProposalParts);
 
 impl Layout {
-    /// The container for a fork and preset, full or blinded.
+    /// Returns the function table for the full or blinded container of a fork and preset.
     pub(super) fn find(form: Form) -> Result<Layout, DecodeError> {
         let Form { preset, fork, blinded } = form;
         Ok(match (fork.blocks()?, preset, blinded) {

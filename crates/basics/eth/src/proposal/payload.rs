@@ -1,12 +1,12 @@
-//! The payload that a proposer built itself: since Gloas it has a signature of its own and is published after the block.
+//! An execution payload that the proposer built itself. From Gloas on, it is signed separately and published after the block.
 //!
 //! ```text
 //!   BlockContents                            16 envelope proofs blobs   block, envelope, proofs, blobs
-//!   as it is kept here                       12 proofs blobs            envelope, proofs, blobs
+//!   as it is stored here                     12 proofs blobs            envelope, proofs, blobs
 //!   SignedExecutionPayloadEnvelopeContents   12 proofs+100 blobs+100    100 signature envelope, proofs, blobs
 //! ```
 //!
-//! The numbers and the words before the gap are offsets of four bytes each. Without its blobs it is published as
+//! In these layouts, each number, and each name in the middle column, is a four-byte offset. A payload without its blobs is published as a
 //! `SignedExecutionPayloadEnvelope`.
 
 use std::fmt;
@@ -19,7 +19,7 @@ use crate::containers::gloas::{
 };
 use crate::{Container, DecodeError, Fork, Root, SignatureBytes, Slot, ValidatorIndex};
 
-/// A payload to be signed by the proposer that built it, with its blobs. Cheap to clone.
+/// A self-built execution payload with its blobs, which the proposer signs separately from the block. Cheap to clone.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OwnPayload {
     fork: Fork,
@@ -31,20 +31,20 @@ pub struct OwnPayload {
     ssz: Arc<[u8]>,
 }
 
-/// The signature over a payload that its proposer built itself, without the payload.
+/// A proposer's signature over its self-built payload, detached from the payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadSignature {
-    /// The slot of its block.
+    /// The slot of the block that the payload belongs to.
     pub slot: Slot,
-    /// Root of its envelope, which is signed.
+    /// The root of the payload envelope, which is the signed object.
     pub root: Root,
     /// The signature.
     pub signature: SignatureBytes,
 }
 
 impl PayloadSignature {
-    /// Reads it from the SSZ of a signed payload: `SignedExecutionPayloadEnvelopeContents` if it comes `with_blobs`, else
-    /// `SignedExecutionPayloadEnvelope`.
+    /// Extracts the signature from a signed payload's SSZ. The container is `SignedExecutionPayloadEnvelopeContents` if `with_blobs` is
+    /// set, and `SignedExecutionPayloadEnvelope` otherwise.
     ///
     /// # Errors
     /// The bytes are invalid.
@@ -56,10 +56,10 @@ impl PayloadSignature {
         Ok(PayloadSignature::of(&signed))
     }
 
-    /// Reads it from the Beacon API's JSON of the same containers.
+    /// Extracts the signature from a signed payload's Beacon API JSON. Expects the same containers as `from_ssz`.
     ///
     /// # Errors
-    /// The text is invalid.
+    /// The JSON is invalid.
     pub fn from_json(with_blobs: bool, json: &[u8]) -> Result<PayloadSignature, DecodeError> {
         let signed = match with_blobs {
             true => {
@@ -86,7 +86,7 @@ pub struct SignedOwnPayload {
 }
 
 impl OwnPayload {
-    /// The payload in a full proposal of Gloas, whose root is known.
+    /// Extracts the payload from a full Gloas proposal. `root` is the precomputed root of the payload envelope.
     pub(super) fn of(proposal: &Proposal, root: Root) -> OwnPayload {
         let (_, beside) = cut(&proposal.ssz);
         let [envelope, ..] = beside.offsets;
@@ -104,7 +104,7 @@ impl OwnPayload {
         }
     }
 
-    /// A payload without blobs, as validator clients get it that sign it for a beacon node which keeps them.
+    /// Creates a payload from an envelope without blobs. Validator clients receive this form when the beacon node keeps the blobs.
     pub fn of_envelope(
         fork: Fork,
         proposer_index: ValidatorIndex,
@@ -131,7 +131,7 @@ impl OwnPayload {
         self.fork
     }
 
-    /// The slot of its block.
+    /// Returns the slot of the block that the payload belongs to.
     pub fn slot(&self) -> Slot {
         self.slot
     }
@@ -141,22 +141,23 @@ impl OwnPayload {
         self.proposer_index
     }
 
-    /// Root of the `ExecutionPayloadEnvelope`, the object that is signed.
+    /// Returns the root of the `ExecutionPayloadEnvelope`, which is the object that the proposer signs.
     pub fn root(&self) -> Root {
         self.root
     }
 
-    /// Root of its block.
+    /// Returns the root of the block that the payload belongs to.
     pub fn block_root(&self) -> Root {
         self.block_root
     }
 
-    /// Whether all its blobs are here. Beacon nodes take a payload without them only if they built it themselves.
+    /// Whether all of the payload's blobs are included. A beacon node accepts a payload without its blobs only if it built the payload
+    /// itself.
     pub fn has_blobs(&self) -> bool {
         self.has_blobs
     }
 
-    /// The object that is signed, decoded.
+    /// Decodes and returns the payload envelope, which is the object that the proposer signs.
     pub fn envelope(&self) -> ExecutionPayloadEnvelope {
         let mut rest = &self.ssz[..];
         let [envelope, proofs, _] = offsets(&mut rest).expect("it was written with three offsets");
@@ -164,8 +165,8 @@ impl OwnPayload {
             .expect("it was decoded when the proposal was made")
     }
 
-    /// The payload with a signature over [`OwnPayload::root`], domain
-    /// [`BeaconBuilder`](crate::DomainType::BeaconBuilder) of the slot's epoch.
+    /// Attaches a signature over [`OwnPayload::root`], in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain of the slot's
+    /// epoch.
     pub fn sign(self, signature: SignatureBytes) -> SignedOwnPayload {
         SignedOwnPayload { payload: self, signature }
     }
@@ -182,7 +183,8 @@ impl SignedOwnPayload {
         self.signature
     }
 
-    /// SSZ of `SignedExecutionPayloadEnvelopeContents`; without blobs of `SignedExecutionPayloadEnvelope`.
+    /// Encodes the payload as SSZ: a `SignedExecutionPayloadEnvelopeContents`, or a `SignedExecutionPayloadEnvelope` if the blobs are not
+    /// included.
     pub fn to_ssz(&self) -> Vec<u8> {
         match self.payload.has_blobs {
             true => envelope::close(false, &self.payload.ssz, &self.signature),
@@ -194,7 +196,7 @@ impl SignedOwnPayload {
         SignedExecutionPayloadEnvelope { message: self.payload.envelope(), signature: self.signature }
     }
 
-    /// The Beacon API's JSON of the same container.
+    /// Encodes the payload as Beacon API JSON, using the same container as `to_ssz`.
     pub fn to_json(&self) -> Vec<u8> {
         if !self.payload.has_blobs {
             return serde_json::to_vec(&self.alone()).expect("containers are writable");
@@ -205,12 +207,12 @@ impl SignedOwnPayload {
     }
 }
 
-/// The block in sound block contents of Gloas.
+/// Returns the block's bytes within SSZ-encoded Gloas block contents, which must be valid.
 pub(super) fn block(contents: &[u8]) -> &[u8] {
     cut(contents).0
 }
 
-/// Sound block contents of Gloas with empty lists of proofs and blobs.
+/// Returns a copy of SSZ-encoded Gloas block contents with the proof and blob lists emptied. The input must be valid.
 pub(super) fn without_blobs(contents: &[u8]) -> Vec<u8> {
     let mut rest = contents;
     let [block, envelope, proofs, _] = offsets(&mut rest).expect("sound contents begin with four offsets");
@@ -220,7 +222,7 @@ pub(super) fn without_blobs(contents: &[u8]) -> Vec<u8> {
     short
 }
 
-/// What follows the block, with its offsets as they are in the contents.
+/// The envelope, proofs and blobs that follow the block in Gloas block contents. The offsets are relative to the start of the contents.
 struct Beside<'a> {
     offsets: [u32; 3],
     bytes: &'a [u8],

@@ -1,6 +1,6 @@
-//! Constants of the consensus specification that this program does not use itself, but that validator clients compare
-//! with their own: key, value with the mainnet preset, value with the minimal preset. From `presets/*/` and `configs/`
-//! of ethereum/consensus-specs as of August 2026, through Gloas.
+//! Consensus specification constants that Phalanx does not use itself, but that validator clients compare with their own. Each entry is a
+//! key, its mainnet value and its minimal value. Copied from `presets/*/` and `configs/` in ethereum/consensus-specs as of August 2026, up
+//! to and including Gloas.
 
 pub(super) const CONSTANTS: [(&str, &str, &str); 125] = [
     // preset, phase0
@@ -146,7 +146,7 @@ pub(super) const CONSTANTS: [(&str, &str, &str); 125] = [
     ("VALIDATOR_CUSTODY_REQUIREMENT", "8", "8"),
     ("BALANCE_PER_ADDITIONAL_CUSTODY_GROUP", "32000000000", "32000000000"),
     ("MIN_EPOCHS_FOR_DATA_COLUMN_SIDECARS_REQUESTS", "4096", "4096"),
-    // constants of validator guides that beacon nodes answer too
+    // constants from the validator guides, which beacon nodes also return
     ("TARGET_AGGREGATORS_PER_COMMITTEE", "16", "16"),
     ("TARGET_AGGREGATORS_PER_SYNC_SUBCOMMITTEE", "16", "16"),
     ("SYNC_COMMITTEE_SUBNET_COUNT", "4", "4"),

@@ -1,4 +1,4 @@
-//! Compares two configurations of what should be one chain.
+//! Compares two chain configurations to check that they describe the same chain.
 
 use std::fmt::Display;
 
@@ -6,21 +6,21 @@ use super::from_api::{epoch_key, version_key};
 use super::{DueTimes, FAR_FUTURE_EPOCH, Spec};
 use crate::{Epoch, Fork};
 
-/// The first value in which a beacon node's configuration differs from the chain's.
+/// The first mismatch between a beacon node's configuration and the known chain configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{key} is {reported}, but the chain has {known}")]
 pub struct Difference {
     /// The name of the value in the Beacon API.
     pub key: String,
-    /// What the chain has.
+    /// The value in the known chain configuration.
     pub known: String,
-    /// What the beacon node says.
+    /// The value that the beacon node reported.
     pub reported: String,
 }
 
 impl Spec {
-    /// Checks that `reported` describes the same chain up to and including an epoch: it has the same constants, and the same forks
-    /// until then. Later forks may differ, because beacon nodes learn of them with their updates.
+    /// Checks that `reported` describes the same chain up to and including the epoch `until`: it must have the same constants, and the same
+    /// forks until then. Later forks may differ, because a beacon node only learns of them when it is upgraded.
     ///
     /// # Errors
     /// The first [`Difference`].

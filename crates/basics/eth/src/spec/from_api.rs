@@ -1,4 +1,4 @@
-//! Reading a beacon node's `/eth/v1/config/spec`.
+//! Parses and validates a beacon node's `/eth/v1/config/spec` response.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -12,13 +12,11 @@ use super::{
 use crate::{Epoch, Fork, Preset, SpecError, Version};
 
 impl Spec {
-    /// Reads and checks the `data` of a beacon node's answer to `/eth/v1/config/spec`, together with its genesis
-    /// answer.
+    /// Parses and validates the `data` of a beacon node's `/eth/v1/config/spec` response, together with its genesis response.
     ///
     /// # Errors
-    /// [`SpecError`]: the answer lacks a key that every beacon node has since Electra, or it contradicts itself, the
-    /// genesis answer or the preset it names. A scheduled unknown fork is no error before it begins: see
-    /// [`Spec::check_known`].
+    /// [`SpecError`]: the response is missing a key that every beacon node has had since Electra, or it contradicts itself, the genesis
+    /// response or its declared preset. A scheduled unknown fork is not an error until it activates: see [`Spec::check_known`].
     pub fn from_api(spec: &BTreeMap<String, Value>, genesis: Genesis) -> Result<Spec, SpecError> {
         let response = SpecFields(spec);
         let preset: Preset = response.text("PRESET_BASE")?.parse()?;
@@ -80,10 +78,12 @@ fn check_order(forks: &[ScheduledFork]) -> Result<(), SpecError> {
     Ok(())
 }
 
-/// Timers count some epochs in nanoseconds, which must not overflow whatever a beacon node says.
+/// The longest accepted epoch duration, one year. Timers count several epochs in nanoseconds, and must not overflow whatever a beacon node
+/// reports.
 const LONGEST_EPOCH_MS: u64 = 365 * 86_400_000;
 
-/// The same holds for times, which are nanoseconds since 1970.
+/// The latest accepted genesis time, the end of 2099. Timestamps are nanoseconds since 1970, and must not overflow whatever a beacon node
+/// reports.
 const LATEST_GENESIS: u64 = 4_102_444_799;
 
 /// The newest fork that every usable beacon node must know.
@@ -92,7 +92,7 @@ const NEWEST_REQUIRED: Fork = Fork::Electra;
 struct SpecFields<'a>(&'a BTreeMap<String, Value>);
 
 impl SpecFields<'_> {
-    /// The program does not use the value, so a beacon node may lack it.
+    /// Reads `SHARD_COMMITTEE_PERIOD`, or returns the preset's default. The value is not essential, so a beacon node may omit it.
     fn shard_committee_period(&self, preset: Preset) -> Result<u64, SpecError> {
         let key = "SHARD_COMMITTEE_PERIOD";
         if self.0.contains_key(key) { self.parse(key, "epochs") } else { Ok(preset.choose(256, 64)) }
@@ -126,7 +126,7 @@ impl SpecFields<'_> {
         Ok(ScheduledFork { epoch, version, fork })
     }
 
-    /// The first scheduled fork with an unknown name, or the first change of the slot duration.
+    /// Returns the first scheduled fork with an unknown name, or the first change of the slot duration if that is earlier.
     fn newer_fork(&self) -> Result<Option<NewerFork>, SpecError> {
         let change = self.slot_duration_change()?;
         let mut first = change.map(|epoch| NewerFork { epoch, name: "new_slot_duration".to_owned() });
@@ -145,7 +145,8 @@ impl SpecFields<'_> {
         Ok(first)
     }
 
-    /// The entries of `SLOT_DURATION_SCHEDULE` (EIP-8198) in order: from which epoch on a slot has how many milliseconds.
+    /// Returns the sorted entries of `SLOT_DURATION_SCHEDULE` (EIP-8198). Each is a start epoch and the slot duration from then on, in
+    /// milliseconds.
     fn slot_durations(&self) -> Result<Vec<(Epoch, u64)>, SpecError> {
         let key = "SLOT_DURATION_SCHEDULE";
         let Some(value) = self.0.get(key).filter(|value| !value.is_null()) else { return Ok(Vec::new()) };
@@ -162,8 +163,8 @@ impl SpecFields<'_> {
         Ok(entries)
     }
 
-    /// The first epoch from which that schedule changes the times of slots. This program counts with one
-    /// duration since genesis. A first entry that repeats that duration changes nothing.
+    /// Returns the first epoch at which `SLOT_DURATION_SCHEDULE` changes slot timing. Phalanx assumes a single slot duration since genesis.
+    /// A first entry that repeats that duration is not a change.
     fn slot_duration_change(&self) -> Result<Option<Epoch>, SpecError> {
         let entries = self.slot_durations()?;
         let duration_ms = self.slot_duration_ms()?;
@@ -192,7 +193,7 @@ impl SpecFields<'_> {
         }
     }
 
-    /// Limits of lists decide hash tree roots, so a preset of the right name with other sizes is refused.
+    /// Rejects a configuration whose sizes differ from its declared preset, because list limits determine hash tree roots.
     fn check_sizes(&self, preset: Preset) -> Result<(), SpecError> {
         let sizes = [
             ("SYNC_COMMITTEE_SIZE", preset.sync_committee_size()),

@@ -1,61 +1,62 @@
-//! What is known of a chain without asking a beacon node, and what beacon nodes may add to it.
+//! The chain configuration that a node knows independently of its beacon nodes, and the rules for learning new forks from them.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Difference, Spec};
 use crate::{Epoch, FAR_FUTURE_EPOCH};
 
-/// How many announcements are kept of one beacon node. A real one makes a few in a year.
+/// The maximum number of fork announcements stored per beacon node. A real beacon node makes only a few per year.
 const ANNOUNCEMENTS: usize = 16;
 
-/// A chain's constants and its forks so far, built in or stored. No beacon node changes the constants, or the forks up to
-/// `settled`.
+/// A chain's known constants and forks, either built in or stored on disk. No beacon node can change the constants, or the forks up to the
+/// epoch `settled`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownChain {
-    /// The configuration that was followed last. Its forks after `settled` may yet be postponed or dropped.
+    /// The configuration that the node followed most recently. Its forks after `settled` may still be postponed or cancelled.
     pub spec: Spec,
-    /// The last epoch whose forks are certain. It follows finality and not the clock, because a beacon node that was not
-    /// updated misses a fork, and reports it only afterwards.
+    /// The last epoch whose forks are certain. It advances with finality rather than the clock, because an outdated beacon node misses a
+    /// fork and only reports it once it is upgraded.
     pub settled: Epoch,
-    /// The forks after `settled` that the main beacon nodes have scheduled, the oldest first.
+    /// The forks after `settled` that the main beacon nodes have scheduled, oldest first.
     pub announcements: Vec<Announcement>,
 }
 
-/// A fork that a main beacon node has scheduled. A schedule alone does not show whether it lacks a fork because it is older or newer.
+/// A record that one of the main beacon nodes scheduled a fork. This history is needed because a schedule alone does not show whether a
+/// missing fork was never known or was cancelled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
-    /// The beacon node's address without its secrets.
+    /// The beacon node's URL, with any secrets removed.
     pub beacon_node: String,
     /// The fork's name in lower case.
     pub fork: String,
-    /// Its first epoch.
+    /// The fork's activation epoch.
     pub epoch: Epoch,
-    /// Whether the beacon node has dropped or moved it since.
+    /// Whether the beacon node has since cancelled or rescheduled the fork.
     pub is_withdrawn: bool,
 }
 
 impl Spec {
-    /// The names and epochs of all scheduled forks, in their order, with one that this release does not know.
+    /// Returns the names and epochs of all scheduled forks in order, including the first fork that this release does not know.
     pub fn scheduled_forks(&self) -> Vec<(String, Epoch)> {
         let known = self.forks.iter().map(|scheduled| (scheduled.fork.to_string(), scheduled.epoch));
         let newer = self.newer_fork.iter().map(|newer| (newer.name.clone(), newer.epoch));
         known.chain(newer).filter(|(_, epoch)| *epoch != FAR_FUTURE_EPOCH).collect()
     }
 
-    /// The epoch of the last scheduled fork, by which nodes compare their schedules.
+    /// Returns the epoch of the last scheduled fork. Nodes use it to compare their fork schedules.
     pub fn last_fork_epoch(&self) -> Epoch {
         self.scheduled_forks().into_iter().map(|(_, epoch)| epoch).max().unwrap_or_default()
     }
 }
 
 impl KnownChain {
-    /// A chain of which no beacon node has told anything yet.
+    /// Creates a known chain with no fork announcements from beacon nodes yet.
     pub fn new(spec: Spec, settled: Epoch) -> KnownChain {
         KnownChain { spec, settled, announcements: Vec::new() }
     }
 
-    /// Notes which forks the main beacon nodes schedule, and which they no longer do. `names` and `main` are in order of preference, with
-    /// `None` for one that does not answer. Returns whether that is news.
+    /// Records which forks each main beacon node schedules, and which it has withdrawn. `names` and `main` are in order of preference, with
+    /// `None` for a beacon node that did not respond. Returns true if anything changed.
     pub fn record_forks(&mut self, names: &[String], main: &[Option<&Spec>]) -> bool {
         let mut received = Vec::new();
         for (name, reported) in names.iter().zip(main) {
@@ -75,8 +76,8 @@ impl KnownChain {
         std::mem::replace(&mut self.announcements, received) != self.announcements
     }
 
-    /// [`KnownChain::follow_at_start`] without the beacon nodes that still schedule a withdrawn fork. They have to be [heard](Self::record_forks)
-    /// first.
+    /// Chooses the configuration to follow like [`KnownChain::follow_at_start`], but ignores beacon nodes that still schedule a withdrawn
+    /// fork. Their forks must be [recorded](Self::record_forks) first.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.
         let is_current =
@@ -84,8 +85,8 @@ impl KnownChain {
         self.follow_at_start(&main.iter().copied().filter(is_current).collect::<Vec<_>>(), present)
     }
 
-    /// A fork is withdrawn when the first main beacon node has dropped or moved it, or most of them have. A single later one may only
-    /// have gone back to an older release.
+    /// Whether `spec` schedules a withdrawn fork, meaning one that the first main beacon node, or a majority of them, has cancelled or
+    /// rescheduled. Any other single beacon node may just have been downgraded.
     fn has_withdrawn_fork(&self, spec: &Spec, names: &[String]) -> bool {
         spec.scheduled_forks().into_iter().any(|(fork, epoch)| {
             let withdraws = |name: &String| {
@@ -109,11 +110,11 @@ impl KnownChain {
         self.spec.require_same(reported, self.settled)
     }
 
-    /// The configuration to follow in the present epoch. `main` has what the beacon nodes say that may teach forks, in order of
-    /// preference, with `None` for one that does not answer. Returns `None` if none of them is admitted.
+    /// Returns the configuration to follow in the current epoch. `main` holds the configurations of the beacon nodes that are trusted to
+    /// announce forks, in order of preference, with `None` for one that did not respond. Returns `None` if `admit` rejects them all.
     ///
-    /// The forks up to the present stay as they are while one of these beacon nodes confirms them. Of the forks that lie ahead
-    /// the newest schedule counts, since beacon nodes are updated one after the other.
+    /// Forks up to the current epoch stay unchanged as long as one of these beacon nodes confirms them. For future forks, the newest
+    /// schedule wins, because beacon nodes are upgraded one at a time.
     pub fn follow(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let admitted = || main.iter().flatten().copied().filter(|reported| self.admit(reported).is_ok());
         let confirming = admitted().find(|reported| self.spec.require_same(reported, present).is_ok());
@@ -124,13 +125,13 @@ impl KnownChain {
             |reported: &Spec, than: &Spec| than.is_outdated_by(reported) && !reported.is_outdated_by(than);
         let newest =
             alike.fold(first, |newest, reported| if is_newer(reported, newest) { reported } else { newest });
-        // A fork is dropped only when all have answered: the one that is away may be the one that knows of it.
+        // Drop a fork only if all beacon nodes responded: an offline one may be the only one that knows of it.
         let may_be_missing = confirming.is_some() && main.contains(&None) && is_newer(&self.spec, newest);
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
-    /// The same for a node that starts, and may have missed a fork. A beacon node that was not updated confirms the old forks, so
-    /// the first one is believed if it only adds a fork that this release knows.
+    /// Like `follow`, but for a node that is starting and may have missed a fork. An outdated beacon node would confirm the old schedule,
+    /// so the first beacon node is trusted if it only adds a fork that this release knows.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let adds_a_fork = |reported: &&Spec| {
             self.admit(reported).is_ok()
@@ -144,15 +145,15 @@ impl KnownChain {
         }
     }
 
-    /// Makes the forks certain that the chain has finalized. An unknown fork never becomes certain: the release that knows it
-    /// has to learn it anew.
+    /// Advances `settled` to the finalized epoch, which makes the forks up to then permanent. An unknown fork is never settled, because the
+    /// release that supports it has to learn it again.
     pub fn settle(&mut self, finalized: Epoch, present: Epoch) {
         let last_known = self.spec.newer_fork.as_ref().map(|newer| Epoch(newer.epoch.0.saturating_sub(1)));
         self.settled = self.settled.max(finalized.min(present).min(last_known.unwrap_or(present)));
     }
 }
 
-/// The configuration `reported`, with the forks of `known` and the due times that come with them.
+/// Returns `reported` with its forks, and the due times that depend on them, replaced by those of `known`.
 fn with_forks_of(known: &Spec, reported: &Spec) -> Spec {
     Spec {
         forks: known.forks.clone(),

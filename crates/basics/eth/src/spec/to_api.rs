@@ -1,4 +1,4 @@
-//! The answer to `/eth/v1/config/spec`.
+//! Builds the `/eth/v1/config/spec` response from a chain configuration.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,9 @@ use super::{DueTimes, Spec};
 use crate::{DomainType, Fork};
 
 impl Spec {
-    /// The `data` that a beacon node of this chain answers to `/eth/v1/config/spec`. [`Spec::from_api`] reads the same
-    /// configuration back. It also has the preset's constants, which validator clients compare with their own.
-    /// `BLOB_SCHEDULE`, the only value that is not a string, is left out.
+    /// Returns the `data` of the `/eth/v1/config/spec` response for this chain, which [`Spec::from_api`] parses back to the same
+    /// configuration. It includes the preset's constants, which validator clients compare with their own. `BLOB_SCHEDULE`, the only value
+    /// that is not a string, is omitted.
     pub fn to_api(&self) -> BTreeMap<String, String> {
         let mut response = SpecFields(BTreeMap::new());
         for (key, mainnet, minimal) in CONSTANTS {

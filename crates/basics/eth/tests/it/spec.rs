@@ -1,4 +1,4 @@
-//! A chain's configuration: reading beacon nodes' answers, refusing bad ones, computing times.
+//! Tests the chain configuration: parsing beacon node responses, rejecting invalid ones, and computing times.
 
 use std::collections::BTreeMap;
 
@@ -193,7 +193,7 @@ fn genesis() -> Genesis {
     }
 }
 
-/// Mainnet's answer: this program's answer for a local chain, with mainnet's fork epochs.
+/// Builds a mainnet spec response from Phalanx's response for a local chain, with mainnet's fork epochs.
 fn mainnet() -> BTreeMap<String, Value> {
     let mut response = values(Spec::local(Preset::Mainnet, genesis(), 12_000, Fork::Fulu).to_api());
     let epochs = [

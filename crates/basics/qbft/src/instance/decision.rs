@@ -1,11 +1,11 @@
-//! The end of algorithms 2 and 3: the decision, and its proof for peers that missed it.
+//! Decides a value, and sends the proof to peers that missed the decision (the end of algorithms 2 and 3 of the IBFT paper).
 
 use super::{Instance, Proof, blame};
 use crate::ballots::Ballots;
 use crate::{Draft, FaultKind, Hash, Kind, Message, Output, PeerIndex, Round, justification};
 
 impl Instance {
-    /// Keeps a COMMIT of any round. It may complete a quorum.
+    /// Stores a COMMIT from any round. If it completes a quorum, that quorum becomes the proof of the decision.
     pub(super) fn keep_commit(&mut self, message: Message) -> Result<(), FaultKind> {
         let round = message.round;
         self.commits.keep(message)?;
@@ -15,14 +15,14 @@ impl Instance {
         Ok(())
     }
 
-    /// Keeps the quorum of COMMITs in a DECIDED.
+    /// Stores the COMMIT quorum from a DECIDED message as the proof of the decision.
     pub(super) fn keep_decided(&mut self, message: Message) -> Result<(), FaultKind> {
         let value = message.value.ok_or(FaultKind::NoValue)?;
         self.proof.get_or_insert(Proof { round: message.round, value, commits: message.justification });
         Ok(())
     }
 
-    /// Algorithm 2:8–10, upon a quorum of COMMITs of any one round and one value: stop the timer; decide.
+    /// Stops the timer and decides once there is a quorum of COMMITs for one value in any single round (algorithm 2:8–10).
     pub(super) fn upon_quorum_of_commits(&mut self, out: &mut Vec<Output>) -> bool {
         let Some(Proof { round, value, .. }) = self.proof else {
             return false;
@@ -31,7 +31,7 @@ impl Instance {
         true
     }
 
-    /// Takes over a peer's decision. Its round is not known, so the current one is reported.
+    /// Adopts a peer's decision. The round of that decision is unknown, so the current round is reported.
     pub(super) fn follow(&mut self, value: Hash, out: &mut Vec<Output>) {
         if self.started && !self.decided {
             self.decide(value, self.round, out);
@@ -46,9 +46,9 @@ impl Instance {
         self.forget_all_but_the_proof();
     }
 
-    /// Algorithm 3:17, upon a ROUND_CHANGE after the decision: send Qcommit to its source.
+    /// Responds to a ROUND_CHANGE that arrives after the decision by sending the COMMIT quorum to its sender (algorithm 3:17).
     ///
-    /// Each peer gets a limited number of answers. Other messages no longer matter, unless they prove another decision.
+    /// Each peer gets a limited number of responses. Other messages are ignored, unless they prove a conflicting decision.
     pub(super) fn resend_decision(&mut self, message: &Message, out: &mut Vec<Output>) {
         let Message { kind, source, round, .. } = *message;
         if kind == Kind::RoundChange && source != self.me && self.resends.grant(source, round) {

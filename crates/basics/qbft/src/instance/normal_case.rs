@@ -1,10 +1,10 @@
-//! Algorithm 2: PRE_PREPARE, PREPARE and COMMIT.
+//! The rules for the normal case of a round: PRE_PREPARE, PREPARE and COMMIT (algorithm 2 of the IBFT paper).
 
 use super::{Instance, Prepared, Proposal, Verdict};
 use crate::{Cause, Draft, FaultKind, Kind, Message, Output, Round};
 
 impl Instance {
-    /// Keeps the first justified proposal of the highest round. A different one of that round is equivocation.
+    /// Stores the first justified proposal of the highest round. A different proposal for the same round is an equivocation.
     pub(super) fn keep_pre_prepare(&mut self, message: &Message) -> Result<(), FaultKind> {
         let value = message.value.ok_or(FaultKind::NoValue)?;
         let round = message.round;
@@ -20,10 +20,10 @@ impl Instance {
         }
     }
 
-    /// Algorithm 2:1–2, upon a valid PRE_PREPARE of the leader such that JustifyPrePrepare: set the timer.
+    /// Sets the round timer when a justified PRE_PREPARE arrives from the leader (algorithm 2:1–2).
     ///
-    /// A proposal of the current round doubles the timer. For one of a later round this node enters that round, with its plain timer.
-    /// The PREPARE waits for a verdict on the value, which is requested once.
+    /// A proposal for the current round doubles the timer. A proposal for a later round moves this node to that round, with the normal
+    /// timer. The PREPARE waits for a verdict on the value, which is requested only once.
     pub(super) fn upon_justified_pre_prepare(&mut self, out: &mut Vec<Output>) -> bool {
         let current = self.round;
         let Some(proposal) = self.proposal.as_mut().filter(|p| !p.considered && p.round >= current) else {
@@ -43,10 +43,10 @@ impl Instance {
         true
     }
 
-    /// In round 1, when this node's own value is accepted: broadcast PREPARE, once.
+    /// Broadcasts a single PREPARE for this node's own value in round 1, once that value is accepted.
     ///
-    /// Peers cannot tell this from a leader that has proposed another value to each node, which the algorithm tolerates. Later rounds need
-    /// a proposal, because only its justification shows that no other value may have been decided.
+    /// To peers, this is indistinguishable from a leader that proposed a different value to each node, which the algorithm tolerates. Later
+    /// rounds need a proposal, because only its justification shows that no other value can have been decided.
     pub(super) fn upon_accepted_own_vote(&mut self, out: &mut Vec<Output>) -> bool {
         let round = Round::FIRST;
         if self.round != round {
@@ -63,7 +63,7 @@ impl Instance {
         is_due
     }
 
-    /// Algorithm 2:3, when the value is accepted and its round is current: broadcast PREPARE, once in a round.
+    /// Broadcasts a PREPARE for the current round's proposal once its value is accepted, at most once per round (algorithm 2:3).
     pub(super) fn upon_accepted_proposal(&mut self, out: &mut Vec<Output>) -> bool {
         let Some(Proposal { round, value, .. }) = self.proposal.filter(|p| p.round == self.round) else {
             return false;
@@ -76,9 +76,10 @@ impl Instance {
         true
     }
 
-    /// Algorithm 2:4–7, upon a quorum of PREPAREs of the current round and one value: pr, pv ← these; broadcast COMMIT.
+    /// Records the prepared round and value, and broadcasts a COMMIT, once a quorum has sent PREPAREs for one value in the current round
+    /// (algorithm 2:4–7).
     ///
-    /// This needs no proposal. The quorum shows that honest peers accepted the value.
+    /// This node need not have seen the proposal, because the quorum shows that honest peers accepted the value.
     pub(super) fn upon_quorum_of_prepares(&mut self, out: &mut Vec<Output>) -> bool {
         let round = self.round;
         if self.prepared.as_ref().is_some_and(|prepared| prepared.round == round) {

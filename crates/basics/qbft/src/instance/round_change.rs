@@ -1,10 +1,10 @@
-//! Algorithm 3: nodes change rounds and send the next leader what it may propose.
+//! The round change rules, by which nodes move to a later round and its leader learns what it may propose (algorithm 3 of the IBFT paper).
 
 use super::{Instance, Verdict, blame};
 use crate::{Cause, Draft, FaultKind, Hash, Kind, Message, Missing, Output, Round};
 
 impl Instance {
-    /// Keeps a justified ROUND_CHANGE. The PREPAREs in its justification count like any others.
+    /// Stores a justified ROUND_CHANGE. The PREPAREs in its justification count as if they had been received directly.
     pub(super) fn keep_round_change(
         &mut self,
         message: Message,
@@ -21,7 +21,7 @@ impl Instance {
         self.round_changes.keep(message)
     }
 
-    /// Algorithm 3:1–4, upon the timer: r ← r + 1; set the timer; broadcast ROUND_CHANGE.
+    /// Moves to the next round and broadcasts a ROUND_CHANGE when the round timer expires (algorithm 3:1–4).
     pub(super) fn upon_timeout(&mut self, out: &mut Vec<Output>) {
         let round = self.round;
         let leader = self.config.leader(self.round);
@@ -31,8 +31,8 @@ impl Instance {
         self.broadcast_round_change(out);
     }
 
-    /// Algorithm 3:5–9, upon f + 1 peers with a ROUND_CHANGE for later rounds, of which one at least is honest:
-    /// r ← the smallest round among the highest of each; set the timer; broadcast ROUND_CHANGE.
+    /// Catches up once f + 1 peers, and so at least one honest peer, have sent ROUND_CHANGEs for later rounds (algorithm 3:5–9). Moves to
+    /// the lowest of those peers' latest rounds, resets the timer, and broadcasts a ROUND_CHANGE.
     pub(super) fn upon_round_changes_of_others(&mut self, out: &mut Vec<Output>) -> bool {
         let rounds = || self.round_changes.latest_after(self.round).map(|message| message.round);
         let Some(smallest) = rounds().min() else { return false };
@@ -44,7 +44,7 @@ impl Instance {
         true
     }
 
-    /// Algorithm 1:13 and 3:11–16, when this node leads and has a value: broadcast PRE_PREPARE, once in a round.
+    /// Broadcasts a PRE_PREPARE if this node leads the round and has a value, at most once per round (algorithms 1:13 and 3:11–16).
     pub(super) fn upon_leading(&mut self, out: &mut Vec<Output>) -> bool {
         let round = self.round;
         if self.config.leader(round) != self.me || !self.sent.may_send(Kind::PrePrepare, round) {
@@ -57,11 +57,11 @@ impl Instance {
         true
     }
 
-    /// What this node may propose in the current round, with its justification.
+    /// Returns the value that this node may propose in the current round, with its justification.
     ///
-    /// In round 1 it is the own value. Later rounds need a quorum of ROUND_CHANGEs. If one of them is prepared, it is the highest
-    /// prepared value, which may have been decided; otherwise the own one. Each ROUND_CHANGE was checked when it arrived, so any
-    /// quorum satisfies JustifyRoundChange (algorithm 4:1).
+    /// In round 1, that is this node's own value. Later rounds need a quorum of ROUND_CHANGEs. If any of them has a prepared value, the one
+    /// with the highest prepared round is chosen, because it may have been decided. Otherwise this node's own value is chosen. Each
+    /// ROUND_CHANGE was checked when it arrived, so any quorum satisfies JustifyRoundChange (algorithm 4:1).
     fn choice(&self) -> Option<(Hash, Vec<Message>)> {
         if self.round == Round::FIRST {
             return Some((self.input?, Vec::new()));
@@ -116,7 +116,7 @@ impl Instance {
     }
 }
 
-/// Algorithm 4, HighestPrepared: the ROUND_CHANGE with the highest prepared round, if any is prepared.
+/// Returns the ROUND_CHANGE with the highest prepared round, or `None` if none has a prepared value (HighestPrepared in algorithm 4).
 fn highest_prepared<'a>(round_changes: impl Iterator<Item = &'a Message>) -> Option<&'a Message> {
     round_changes.filter(|message| message.prepared_round > 0).max_by_key(|message| message.prepared_round)
 }

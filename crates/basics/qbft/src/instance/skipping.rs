@@ -1,18 +1,20 @@
-//! Skipping rounds together: nodes leave a round before its timer ends, but only when a quorum wants to.
+//! Lets nodes skip a round before its timer expires, but only if a quorum requests it. A node's skip request is called a *wish*.
 //!
-//! A ROUND_CHANGE binds its sender, which no longer votes in the round that it has left. A node that left early on its own suspicion would
-//! be lost to the quorum. A SKIP binds nobody, so a node can send it on any suspicion. To the algorithm a skip is an early timeout.
+//! A ROUND_CHANGE is binding: its sender no longer votes in the round that it left. So a node that left early on its own suspicion would be
+//! missing from that round's quorum. A SKIP is not binding, so a node can send one on any suspicion. To the algorithm, a skip is just an
+//! early timeout.
 
 use super::Instance;
 use crate::{Cause, Output, PeerIndex, Role, Round};
 
 impl Instance {
-    /// The round that this node has asked for with [`Output::Skip`], if it has not entered that round yet.
+    /// Returns the round that this node requested with [`Output::Skip`], if it has not entered that round yet.
     pub fn wish(&self) -> Option<Round> {
         Some(self.wishes[usize::from(self.me.0)]).filter(|wish| *wish > self.round && !self.decided)
     }
 
-    /// Keeps a peer's wish, or makes this node's own. After the decision a peer gets the proof, as it does for a ROUND_CHANGE.
+    /// Records a peer's skip request, or sends one if `from` is this node. After the decision, the peer gets the proof instead, as it does
+    /// for a ROUND_CHANGE.
     pub(super) fn receive_skip(&mut self, from: PeerIndex, round: Round, out: &mut Vec<Output>) {
         if !self.config.has(from) {
             return;
@@ -33,14 +35,14 @@ impl Instance {
         *wish = round.max(*wish);
     }
 
-    /// Upon f + 1 wishes for a later round, of which one at least is honest: ask for that round too.
+    /// Joins a skip request once f + 1 nodes, and so at least one honest node, have requested a later round.
     ///
-    /// So if one honest node sees a quorum of wishes, all honest nodes see one a round trip later.
+    /// So if one honest node sees a quorum of skip requests, all honest nodes see one a round trip later.
     pub(super) fn upon_wishes_of_others(&mut self, out: &mut Vec<Output>) -> bool {
         self.wished_by(self.config.faults() + 1).is_some_and(|round| self.request_skip(round, out))
     }
 
-    /// Upon a quorum of wishes for a later round: r ← that round; set the timer; broadcast ROUND_CHANGE.
+    /// Moves to a later round once a quorum has requested a skip to it. Resets the timer, and broadcasts a ROUND_CHANGE.
     pub(super) fn upon_quorum_of_wishes(&mut self, out: &mut Vec<Output>) -> bool {
         let Some(round) = self.wished_by(self.config.quorum()) else {
             return false;
@@ -50,7 +52,7 @@ impl Instance {
         true
     }
 
-    /// Gives the proof to the peers that had left the decided round, or asked to, before this node decided.
+    /// Sends the proof of the decision to the peers that had left the decided round, or requested to skip it, before this node decided.
     pub(super) fn resend_to_skippers_after(&mut self, decided: Round, out: &mut Vec<Output>) {
         for (peer, wish) in (0..=u8::MAX).map(PeerIndex).zip(self.wishes.clone()) {
             if peer != self.me && wish > decided && self.resends.grant(peer, wish) {
@@ -59,7 +61,7 @@ impl Instance {
         }
     }
 
-    /// Sends a SKIP, unless this node has entered or asked for that round or a later one. True if it was sent.
+    /// Sends a SKIP, unless this node has already entered or requested `round` or a later one. Returns true if it was sent.
     fn request_skip(&mut self, round: Round, out: &mut Vec<Output>) -> bool {
         let is_new = round > self.wish().unwrap_or(self.round);
         if is_new {
@@ -69,7 +71,7 @@ impl Instance {
         is_new
     }
 
-    /// The highest round after the current one for which, or beyond which, so many nodes have asked.
+    /// Returns the highest future round such that at least `nodes` nodes have requested that round or a later one.
     fn wished_by(&self, nodes: usize) -> Option<Round> {
         let later = || self.wishes.iter().copied().filter(|wish| *wish > self.round);
         later().filter(|round| later().filter(|wish| wish >= round).count() >= nodes).max()

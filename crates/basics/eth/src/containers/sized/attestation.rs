@@ -1,4 +1,4 @@
-//! Attestations of many validators (Electra, Fulu).
+//! The containers for aggregated attestations in Electra and Fulu.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -7,19 +7,18 @@ use super::preset::{COMMITTEES_PER_SLOT, VALIDATORS_PER_SLOT};
 use crate::collection::{Bitlist, Bitvector, List};
 use crate::{AttestationData, SignatureBytes, ValidatorIndex};
 
-/// The same vote of validators of one or more committees (EIP-7549).
+/// An aggregated attestation by validators from one or more committees (EIP-7549).
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct Attestation {
-    /// One bit for each member of the committees in `committee_bits`, one committee after the other; set for those that
-    /// voted.
+    /// One bit per member of the committees in `committee_bits`, concatenated in order. A set bit means that the member attested.
     pub aggregation_bits: Bitlist<VALIDATORS_PER_SLOT>,
-    /// The vote.
+    /// The attestation data that was signed.
     pub data: AttestationData,
-    /// Aggregate of their signatures.
+    /// The aggregate signature of the attesting validators.
     pub signature: SignatureBytes,
-    /// The committees.
+    /// One bit per committee in the slot, set for the committees that this attestation covers.
     pub committee_bits: Bitvector<COMMITTEES_PER_SLOT>,
 }
 
@@ -43,30 +42,30 @@ pub struct AggregateAndProof {
 pub struct SignedAggregateAndProof {
     /// The aggregate.
     pub message: AggregateAndProof,
-    /// Signature over it, domain [`AggregateAndProof`](crate::DomainType::AggregateAndProof).
+    /// The aggregator's signature over `message`, in the [`AggregateAndProof`](crate::DomainType::AggregateAndProof) domain.
     pub signature: SignatureBytes,
 }
 
-/// A vote with the validators listed.
+/// An attestation that lists its attesters by validator index.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct IndexedAttestation {
-    /// The validators that voted.
+    /// The indices of the attesting validators.
     pub attesting_indices: List<ValidatorIndex, VALIDATORS_PER_SLOT>,
-    /// The vote.
+    /// The attestation data that was signed.
     pub data: AttestationData,
-    /// Aggregate of their signatures.
+    /// The aggregate signature of the attesting validators.
     pub signature: SignatureBytes,
 }
 
-/// The proof that validators signed two votes which contradict each other.
+/// Proof that validators signed two conflicting attestations.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct AttesterSlashing {
-    /// One vote.
+    /// The first of the two conflicting attestations.
     pub attestation_1: IndexedAttestation,
-    /// The other.
+    /// The second of the two conflicting attestations.
     pub attestation_2: IndexedAttestation,
 }

@@ -1,4 +1,4 @@
-//! Blocks of Electra. Fulu has the same blocks; only the proofs published with them differ.
+//! Electra's block containers. Fulu uses the same blocks, and differs only in the blob proofs that are published with them.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -17,110 +17,110 @@ use crate::{
     SignatureBytes, SignedVoluntaryExit, Slot, ValidatorIndex,
 };
 
-/// The commitments to a block's blobs; `MAX_BLOB_COMMITMENTS_PER_BLOCK`.
+/// The KZG commitments to a block's blobs, up to `MAX_BLOB_COMMITMENTS_PER_BLOCK`.
 pub type BlobKzgCommitments = List<KzgCommitment, 4096>;
 /// A blob; `FIELD_ELEMENTS_PER_BLOB` elements of 32 bytes.
 pub type Blob = ByteVector<BLOB_BYTES>;
 /// A block's blobs.
 pub type Blobs = List<Blob, MAX_BLOBS>;
 
-/// A block's content, with the whole payload.
+/// A block body with the full execution payload.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BeaconBlockBody {
-    /// The proposer's contribution to the chain's randomness.
+    /// The proposer's RANDAO reveal, which contributes to the chain's randomness.
     pub randao_reveal: SignatureBytes,
-    /// A vote on the deposit contract.
+    /// The proposer's vote on the deposit contract's state.
     pub eth1_data: Eth1Data,
     /// The graffiti.
     pub graffiti: Graffiti,
-    /// `MAX_PROPOSER_SLASHINGS`.
+    /// Proposer slashings, up to `MAX_PROPOSER_SLASHINGS`.
     pub proposer_slashings: List<ProposerSlashing, 16>,
-    /// `MAX_ATTESTER_SLASHINGS_ELECTRA`.
+    /// Attester slashings, up to `MAX_ATTESTER_SLASHINGS_ELECTRA`.
     pub attester_slashings: List<AttesterSlashing, 1>,
-    /// `MAX_ATTESTATIONS_ELECTRA`.
+    /// Attestations, up to `MAX_ATTESTATIONS_ELECTRA`.
     pub attestations: List<Attestation, 8>,
-    /// `MAX_DEPOSITS`.
+    /// Deposits, up to `MAX_DEPOSITS`.
     pub deposits: List<Deposit, 16>,
-    /// `MAX_VOLUNTARY_EXITS`.
+    /// Voluntary exits, up to `MAX_VOLUNTARY_EXITS`.
     pub voluntary_exits: List<SignedVoluntaryExit, 16>,
     /// The sync committee's signature.
     pub sync_aggregate: SyncAggregate,
     /// The execution block.
     pub execution_payload: ExecutionPayload,
-    /// `MAX_BLS_TO_EXECUTION_CHANGES`.
+    /// Changes of withdrawal credentials, up to `MAX_BLS_TO_EXECUTION_CHANGES`.
     pub bls_to_execution_changes: List<SignedBlsToExecutionChange, 16>,
     /// Commitments to the block's blobs.
     pub blob_kzg_commitments: BlobKzgCommitments,
-    /// Requests of the execution layer.
+    /// The execution payload's requests to the beacon chain.
     pub execution_requests: ExecutionRequests,
 }
 
-/// A block's content, with the payload's header only. Its hash tree root is that of the whole.
+/// A block body with only the execution payload's header. It has the same hash tree root as the full body.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BlindedBeaconBlockBody {
-    /// The proposer's contribution to the chain's randomness.
+    /// The proposer's RANDAO reveal, which contributes to the chain's randomness.
     pub randao_reveal: SignatureBytes,
-    /// A vote on the deposit contract.
+    /// The proposer's vote on the deposit contract's state.
     pub eth1_data: Eth1Data,
     /// The graffiti.
     pub graffiti: Graffiti,
-    /// `MAX_PROPOSER_SLASHINGS`.
+    /// Proposer slashings, up to `MAX_PROPOSER_SLASHINGS`.
     pub proposer_slashings: List<ProposerSlashing, 16>,
-    /// `MAX_ATTESTER_SLASHINGS_ELECTRA`.
+    /// Attester slashings, up to `MAX_ATTESTER_SLASHINGS_ELECTRA`.
     pub attester_slashings: List<AttesterSlashing, 1>,
-    /// `MAX_ATTESTATIONS_ELECTRA`.
+    /// Attestations, up to `MAX_ATTESTATIONS_ELECTRA`.
     pub attestations: List<Attestation, 8>,
-    /// `MAX_DEPOSITS`.
+    /// Deposits, up to `MAX_DEPOSITS`.
     pub deposits: List<Deposit, 16>,
-    /// `MAX_VOLUNTARY_EXITS`.
+    /// Voluntary exits, up to `MAX_VOLUNTARY_EXITS`.
     pub voluntary_exits: List<SignedVoluntaryExit, 16>,
     /// The sync committee's signature.
     pub sync_aggregate: SyncAggregate,
     /// The execution block's header.
     pub execution_payload_header: ExecutionPayloadHeader,
-    /// `MAX_BLS_TO_EXECUTION_CHANGES`.
+    /// Changes of withdrawal credentials, up to `MAX_BLS_TO_EXECUTION_CHANGES`.
     pub bls_to_execution_changes: List<SignedBlsToExecutionChange, 16>,
     /// Commitments to the block's blobs.
     pub blob_kzg_commitments: BlobKzgCommitments,
-    /// Requests of the execution layer.
+    /// The execution payload's requests to the beacon chain.
     pub execution_requests: ExecutionRequests,
 }
 
-/// A block.
+/// An unsigned beacon block with its full execution payload.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BeaconBlock {
-    /// Its slot.
+    /// The block's slot.
     pub slot: Slot,
     /// The proposer.
     pub proposer_index: ValidatorIndex,
     /// The parent block's root.
     pub parent_root: Root,
-    /// Root of the beacon state after it.
+    /// The beacon state root after this block.
     pub state_root: Root,
-    /// Its content.
+    /// The block's body.
     pub body: BeaconBlockBody,
 }
 
-/// A block with the payload's header only; the builder has the payload.
+/// A beacon block with only the execution payload's header. The builder holds the payload.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BlindedBeaconBlock {
-    /// Its slot.
+    /// The block's slot.
     pub slot: Slot,
     /// The proposer.
     pub proposer_index: ValidatorIndex,
     /// The parent block's root.
     pub parent_root: Root,
-    /// Root of the beacon state after it.
+    /// The beacon state root after this block.
     pub state_root: Root,
-    /// Its content.
+    /// The block's blinded body.
     pub body: BlindedBeaconBlockBody,
 }
 
@@ -131,7 +131,7 @@ pub struct BlindedBeaconBlock {
 pub struct SignedBeaconBlock {
     /// The block.
     pub message: BeaconBlock,
-    /// Signature over it.
+    /// The proposer's signature over the block.
     pub signature: SignatureBytes,
 }
 
@@ -142,7 +142,7 @@ pub struct SignedBeaconBlock {
 pub struct SignedBlindedBeaconBlock {
     /// The block.
     pub message: BlindedBeaconBlock,
-    /// Signature over it.
+    /// The proposer's signature over the block.
     pub signature: SignatureBytes,
 }
 
@@ -173,12 +173,13 @@ pub struct SignedBlockContents {
 }
 
 impl BeaconBlock {
-    /// The block without its payload's transactions and withdrawals: the same root.
+    /// Returns the blinded block, which omits the payload's transactions and withdrawals but has the same root.
     pub fn blind(&self) -> BlindedBeaconBlock {
         self.blind_with(self.body.execution_payload.transactions.root())
     }
 
-    /// The same, given the root of the transactions. Hashing them is most of the work on a block, so a proposal does it once.
+    /// Like `blind`, but takes a precomputed transactions root. Hashing the transactions is most of the work on a block, so a proposal does
+    /// it only once.
     pub(crate) fn blind_with(&self, transactions_root: Root) -> BlindedBeaconBlock {
         let body = &self.body;
         BlindedBeaconBlock {
@@ -204,7 +205,7 @@ impl BeaconBlock {
         }
     }
 
-    /// The fields that a proposal reads from this block.
+    /// Extracts the fields that the node reads before it signs this block.
     pub(crate) fn parts(&self) -> ProposalParts {
         let is_payload_empty = self.body.execution_payload.transactions.is_empty();
         ProposalParts { is_payload_empty, ..self.blind().parts() }
@@ -228,7 +229,7 @@ impl ProposalContainer for BlockContents {
 }
 
 impl BlockContents {
-    /// The result of [`ProposalContainer::parts`] if the contents had this many blobs.
+    /// Like [`ProposalContainer::parts`], but takes the blob count as an argument, so that the blobs need not be decoded.
     fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let commitments = self.block.body.blob_kzg_commitments.len();
         let blobs_fit = blobs_fit(commitments, blobs, self.kzg_proofs.len(), 1);

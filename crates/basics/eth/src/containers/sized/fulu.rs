@@ -1,4 +1,4 @@
-//! Blocks of Fulu: those of Electra, with a proof for each cell of a blob instead of one for the blob (EIP-7594).
+//! Fulu's block containers. They reuse Electra's blocks, but have one proof per blob cell instead of one per blob (EIP-7594).
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use crate::collection::List;
 use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit, split_off_blobs};
 use crate::{Container, DecodeError, Fork, KzgProof, Preset};
 
-/// Proofs for the cells of a block's blobs; `FIELD_ELEMENTS_PER_EXT_BLOB * MAX_BLOB_COMMITMENTS_PER_BLOCK`.
+/// The KZG proofs for the cells of a block's blobs. The limit is `FIELD_ELEMENTS_PER_EXT_BLOB * MAX_BLOB_COMMITMENTS_PER_BLOCK`.
 pub type CellProofs = List<KzgProof, 33_554_432>;
 
 /// A block with its blobs, as a beacon node produces it.
@@ -58,7 +58,7 @@ impl ProposalContainer for BlockContents {
 }
 
 impl BlockContents {
-    /// The result of [`ProposalContainer::parts`] if the contents had this many blobs.
+    /// Like [`ProposalContainer::parts`], but takes the blob count as an argument, so that the blobs need not be decoded.
     fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let commitments = self.block.body.blob_kzg_commitments.len();
         let blobs_fit = blobs_fit(commitments, blobs, self.kzg_proofs.len(), CELLS_PER_BLOB);

@@ -1,7 +1,7 @@
-//! Containers of Gloas whose sizes depend on the preset: attestations and blocks.
+//! Gloas containers whose sizes depend on the preset: attestations and blocks.
 //!
-//! An attestation has the bytes of Electra's and another root, for EIP-7688 makes it progressive. The program keeps the
-//! Electra types and converts them to these only to hash them.
+//! A Gloas attestation has the same encoding as in Electra but a different root, because EIP-7688 makes it a progressive container. Phalanx
+//! stores attestations in the Electra types, and converts them to these types only for hashing.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -20,20 +20,19 @@ use crate::{
     Preset, Root, SignatureBytes, SignedVoluntaryExit, Slot, ValidatorIndex,
 };
 
-/// The same vote of validators of one or more committees.
+/// An aggregated attestation by validators from one or more committees.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 #[ssz(progressive_container)]
 pub struct Attestation {
-    /// One bit for each member of the committees in `committee_bits`, one committee after the other; set for those that
-    /// voted.
+    /// One bit per member of the committees in `committee_bits`, concatenated in order. A set bit means that the member attested.
     pub aggregation_bits: ProgressiveBits,
-    /// The vote.
+    /// The attestation data that was signed.
     pub data: AttestationData,
-    /// Aggregate of their signatures.
+    /// The aggregate signature of the attesting validators.
     pub signature: SignatureBytes,
-    /// The committees.
+    /// One bit per committee in the slot, set for the committees that this attestation covers.
     pub committee_bits: Bitvector<COMMITTEES_PER_SLOT>,
 }
 
@@ -53,41 +52,41 @@ pub struct AggregateAndProof {
 pub struct SignedAggregateAndProof {
     /// The aggregate.
     pub message: AggregateAndProof,
-    /// Signature over it.
+    /// The aggregator's signature over `message`.
     pub signature: SignatureBytes,
 }
 
-/// The same vote of members of the payload timeliness committee.
+/// An aggregated attestation by members of the payload timeliness committee.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 #[ssz(progressive_container)]
 pub struct PayloadAttestation {
-    /// One bit for each member; set for those that voted.
+    /// One bit per committee member, set if the member attested.
     pub aggregation_bits: Bitvector<PTC_SIZE>,
-    /// The vote.
+    /// The payload attestation data that was signed.
     pub data: PayloadAttestationData,
-    /// Aggregate of their signatures.
+    /// The aggregate signature of the attesting committee members.
     pub signature: SignatureBytes,
 }
 
-/// A block's content. Its payload comes later, in an [`ExecutionPayloadEnvelope`].
+/// A block body. The execution payload is published later, in an [`ExecutionPayloadEnvelope`].
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 #[ssz(progressive_container)]
 pub struct BeaconBlockBody {
-    /// The proposer's contribution to the chain's randomness.
+    /// The proposer's RANDAO reveal, which contributes to the chain's randomness.
     pub randao_reveal: SignatureBytes,
-    /// A vote on the deposit contract.
+    /// The proposer's vote on the deposit contract's state.
     pub eth1_data: Eth1Data,
     /// The graffiti.
     pub graffiti: Graffiti,
-    /// Proofs against proposers.
+    /// Proofs that proposers signed conflicting blocks.
     pub proposer_slashings: ProgressiveList<ProposerSlashing>,
-    /// Proofs against attesters.
+    /// Proofs that validators signed conflicting attestations.
     pub attester_slashings: ProgressiveList<AttesterSlashing>,
-    /// Votes.
+    /// The attestations included in the block.
     pub attestations: ProgressiveList<Attestation>,
     /// Deposits.
     pub deposits: ProgressiveList<Deposit>,
@@ -97,28 +96,28 @@ pub struct BeaconBlockBody {
     pub sync_aggregate: SyncAggregate,
     /// Changes of withdrawal credentials.
     pub bls_to_execution_changes: ProgressiveList<SignedBlsToExecutionChange>,
-    /// Who provides the payload, and which.
+    /// The bid that identifies the block's payload and its builder.
     pub signed_execution_payload_bid: SignedExecutionPayloadBid,
-    /// Votes on the payload of the block before.
+    /// Attestations to the timeliness of the previous block's payload.
     pub payload_attestations: ProgressiveList<PayloadAttestation>,
-    /// The requests of the payload that the block builds on.
+    /// The execution requests of the payload that this block builds on.
     pub parent_execution_requests: ExecutionRequests,
 }
 
-/// A block.
+/// An unsigned beacon block, which contains a bid instead of an execution payload.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct BeaconBlock {
-    /// Its slot.
+    /// The block's slot.
     pub slot: Slot,
     /// The proposer.
     pub proposer_index: ValidatorIndex,
     /// The parent block's root.
     pub parent_root: Root,
-    /// Root of the beacon state after it.
+    /// The beacon state root after this block.
     pub state_root: Root,
-    /// Its content.
+    /// The block's body.
     pub body: BeaconBlockBody,
 }
 
@@ -129,7 +128,7 @@ pub struct BeaconBlock {
 pub struct SignedBeaconBlock {
     /// The block.
     pub message: BeaconBlock,
-    /// Signature over it, domain [`BeaconProposer`](crate::DomainType::BeaconProposer).
+    /// The proposer's signature over the block, in the [`BeaconProposer`](crate::DomainType::BeaconProposer) domain.
     pub signature: SignatureBytes,
 }
 
@@ -140,7 +139,7 @@ pub struct SignedBeaconBlock {
 pub struct BlockContents {
     /// The block.
     pub block: BeaconBlock,
-    /// The payload, to be signed too.
+    /// The payload envelope, which the proposer signs separately from the block.
     pub execution_payload_envelope: ExecutionPayloadEnvelope,
     /// A proof for each cell of each blob.
     pub kzg_proofs: CellProofs,
@@ -148,7 +147,7 @@ pub struct BlockContents {
     pub blobs: Blobs,
 }
 
-/// A block whose payload a builder has.
+/// A Gloas block on its own counts as a blinded proposal, whose payload is held by a builder.
 impl ProposalContainer for BeaconBlock {
     type Signed = SignedBeaconBlock;
     const PRESET: Preset = PRESET;
@@ -199,7 +198,7 @@ impl ProposalContainer for BlockContents {
 }
 
 impl BlockContents {
-    /// The result of [`ProposalContainer::parts`] if the contents had this many blobs.
+    /// Like [`ProposalContainer::parts`], but takes the blob count as an argument, so that the blobs need not be decoded.
     fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let block = self.block.parts();
         let bid = &self.block.body.signed_execution_payload_bid.message;

@@ -1,4 +1,4 @@
-//! The execution layer's part of a block (Deneb to Fulu).
+//! The execution payload and its header, as used in blocks from Deneb to Fulu.
 
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
@@ -9,9 +9,9 @@ use crate::containers::operations::Withdrawal;
 use crate::primitives::quoted_u64;
 use crate::{Address, Container, Hash32, Root, Uint256};
 
-/// One transaction; `MAX_BYTES_PER_TRANSACTION`.
+/// One encoded transaction, of up to `MAX_BYTES_PER_TRANSACTION` bytes.
 pub type Transaction = ByteList<1_073_741_824>;
-/// A block's transactions; `MAX_TRANSACTIONS_PER_PAYLOAD`.
+/// A block's transactions, up to `MAX_TRANSACTIONS_PER_PAYLOAD`.
 pub type Transactions = List<Transaction, 1_048_576>;
 /// A block's withdrawals.
 pub type Withdrawals = List<Withdrawal, WITHDRAWALS_PER_PAYLOAD>;
@@ -21,91 +21,91 @@ pub type Withdrawals = List<Withdrawal, WITHDRAWALS_PER_PAYLOAD>;
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct ExecutionPayload {
-    /// The execution block it builds on.
+    /// The hash of the parent execution block.
     pub parent_hash: Hash32,
-    /// Where fees go.
+    /// The address that receives the transaction fees.
     pub fee_recipient: Address,
-    /// Root of the execution state after it.
+    /// The execution state root after this block.
     pub state_root: Hash32,
-    /// Root of its receipts.
+    /// The root of the block's transaction receipts.
     pub receipts_root: Hash32,
-    /// Filter of its logs; `BYTES_PER_LOGS_BLOOM`.
+    /// The Bloom filter of the block's logs. Its size is `BYTES_PER_LOGS_BLOOM`.
     pub logs_bloom: ByteVector<256>,
-    /// The beacon chain's randomness before it.
+    /// The beacon chain's RANDAO mix before this block.
     pub prev_randao: Hash32,
-    /// Its number.
+    /// The execution block number.
     #[serde(with = "quoted_u64")]
     pub block_number: u64,
-    /// Gas it may use.
+    /// The block's gas limit.
     #[serde(with = "quoted_u64")]
     pub gas_limit: u64,
-    /// Gas it does use.
+    /// The gas used by the block's transactions.
     #[serde(with = "quoted_u64")]
     pub gas_used: u64,
-    /// Unix time, seconds.
+    /// The block's Unix timestamp, in seconds.
     #[serde(with = "quoted_u64")]
     pub timestamp: u64,
-    /// The builder's extra data; `MAX_EXTRA_DATA_BYTES`.
+    /// Arbitrary data from the block's builder, up to `MAX_EXTRA_DATA_BYTES`.
     pub extra_data: ByteList<32>,
-    /// Wei burnt per gas.
+    /// The base fee that is burnt per unit of gas, in Wei.
     pub base_fee_per_gas: Uint256,
-    /// Its hash.
+    /// The execution block's hash.
     pub block_hash: Hash32,
-    /// Its transactions.
+    /// The block's encoded transactions.
     pub transactions: Transactions,
-    /// Its withdrawals.
+    /// The withdrawals that the block pays out.
     pub withdrawals: Withdrawals,
-    /// Gas its blobs use.
+    /// The blob gas used by this block.
     #[serde(with = "quoted_u64")]
     pub blob_gas_used: u64,
-    /// Gas that blobs before it used above the target.
+    /// The accumulated blob gas that earlier blocks used above the target.
     #[serde(with = "quoted_u64")]
     pub excess_blob_gas: u64,
 }
 
-/// An execution block without transactions and withdrawals. Its hash tree root is that of the whole.
+/// An execution payload with its transactions and withdrawals replaced by their roots. It has the same hash tree root as the full payload.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct ExecutionPayloadHeader {
-    /// The execution block it builds on.
+    /// The hash of the parent execution block.
     pub parent_hash: Hash32,
-    /// Where fees go.
+    /// The address that receives the transaction fees.
     pub fee_recipient: Address,
-    /// Root of the execution state after it.
+    /// The execution state root after this block.
     pub state_root: Hash32,
-    /// Root of its receipts.
+    /// The root of the block's transaction receipts.
     pub receipts_root: Hash32,
-    /// Filter of its logs; `BYTES_PER_LOGS_BLOOM`.
+    /// The Bloom filter of the block's logs. Its size is `BYTES_PER_LOGS_BLOOM`.
     pub logs_bloom: ByteVector<256>,
-    /// The beacon chain's randomness before it.
+    /// The beacon chain's RANDAO mix before this block.
     pub prev_randao: Hash32,
-    /// Its number.
+    /// The execution block number.
     #[serde(with = "quoted_u64")]
     pub block_number: u64,
-    /// Gas it may use.
+    /// The block's gas limit.
     #[serde(with = "quoted_u64")]
     pub gas_limit: u64,
-    /// Gas it does use.
+    /// The gas used by the block's transactions.
     #[serde(with = "quoted_u64")]
     pub gas_used: u64,
-    /// Unix time, seconds.
+    /// The block's Unix timestamp, in seconds.
     #[serde(with = "quoted_u64")]
     pub timestamp: u64,
-    /// The builder's extra data; `MAX_EXTRA_DATA_BYTES`.
+    /// Arbitrary data from the block's builder, up to `MAX_EXTRA_DATA_BYTES`.
     pub extra_data: ByteList<32>,
-    /// Wei burnt per gas.
+    /// The base fee that is burnt per unit of gas, in Wei.
     pub base_fee_per_gas: Uint256,
-    /// Its hash.
+    /// The execution block's hash.
     pub block_hash: Hash32,
-    /// Root of its transactions.
+    /// The hash tree root of the block's transactions.
     pub transactions_root: Root,
-    /// Root of its withdrawals.
+    /// The hash tree root of the block's withdrawals.
     pub withdrawals_root: Root,
-    /// Gas its blobs use.
+    /// The blob gas used by this block.
     #[serde(with = "quoted_u64")]
     pub blob_gas_used: u64,
-    /// Gas that blobs before it used above the target.
+    /// The accumulated blob gas that earlier blocks used above the target.
     #[serde(with = "quoted_u64")]
     pub excess_blob_gas: u64,
 }
@@ -116,7 +116,7 @@ impl ExecutionPayload {
         self.header_with(self.transactions.root())
     }
 
-    /// The header, given the root of the transactions.
+    /// Returns the payload's header, using a precomputed transactions root.
     pub(crate) fn header_with(&self, transactions_root: Root) -> ExecutionPayloadHeader {
         ExecutionPayloadHeader {
             parent_hash: self.parent_hash,

@@ -12,14 +12,14 @@ use crate::{Root, SignatureBytes, Slot, SubcommitteeIndex, ValidatorIndex};
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
 pub struct SyncAggregate {
-    /// One bit for each member; set for those that signed.
+    /// One bit per committee member, set if the member signed.
     pub sync_committee_bits: Bitvector<SYNC_COMMITTEE_SIZE>,
-    /// Aggregate of their signatures.
+    /// The aggregate signature of the participating members.
     pub sync_committee_signature: SignatureBytes,
 }
 
 impl SyncAggregate {
-    /// The aggregate of no signatures. It differs from the default, whose signature is not a valid point.
+    /// Returns an aggregate with no participants. It differs from the default value, whose signature is not a valid point.
     pub fn empty() -> SyncAggregate {
         SyncAggregate {
             sync_committee_bits: Bitvector::default(),
@@ -35,13 +35,13 @@ impl SyncAggregate {
 pub struct SyncCommitteeContribution {
     /// The slot.
     pub slot: Slot,
-    /// The block signed for.
+    /// The block root that the members signed.
     pub beacon_block_root: Root,
     /// The subcommittee.
     pub subcommittee_index: SubcommitteeIndex,
-    /// Which of its members signed.
+    /// One bit per subcommittee member, set if the member signed.
     pub aggregation_bits: Bitvector<SYNC_SUBCOMMITTEE_SIZE>,
-    /// Aggregate of their signatures.
+    /// The aggregate signature of the participating members.
     pub signature: SignatureBytes,
 }
 
@@ -66,6 +66,6 @@ pub struct ContributionAndProof {
 pub struct SignedContributionAndProof {
     /// The contribution.
     pub message: ContributionAndProof,
-    /// Signature over it, domain [`ContributionAndProof`](crate::DomainType::ContributionAndProof).
+    /// The aggregator's signature over `message`, in the [`ContributionAndProof`](crate::DomainType::ContributionAndProof) domain.
     pub signature: SignatureBytes,
 }
