@@ -54,7 +54,7 @@ const SECRETS: Rule = Rule {
         ("setup/src/backup/keystores.rs", "a backup has the keystores with their passwords"),
         (
             "setup/src/backup/share_bundle.rs",
-            "a backup gets a recovery secret, and parcels are sealed for it",
+            "a backup gets a recovery secret, and share bundles are sealed for it",
         ),
         ("store/src/directory.rs", "writes the directories of these commands"),
         // No validator's real key.

@@ -78,11 +78,14 @@ pub(crate) fn for_further_keystores(
     for_keystores(directory, file)
 }
 
-/// Returns the passphrase for encrypting new keystores, or `None` if each keystore should get a password file. If `requests` is true,
+/// Returns the passphrase for encrypting new keystores, or `None` if each keystore should get a password file. If `should_prompt` is true,
 /// prompts the operator to choose one.
-pub(crate) fn for_new_keystores(file: Option<&Path>, requests: bool) -> anyhow::Result<Option<Passphrase>> {
+pub(crate) fn for_new_keystores(
+    file: Option<&Path>,
+    should_prompt: bool,
+) -> anyhow::Result<Option<Passphrase>> {
     if let Some(source) = source(file)
-        && requests
+        && should_prompt
     {
         bail!(
             Explanation::new(format!(
@@ -92,7 +95,7 @@ pub(crate) fn for_new_keystores(file: Option<&Path>, requests: bool) -> anyhow::
             .help("Use only one of the two")
         );
     }
-    let passphrase = if requests {
+    let passphrase = if should_prompt {
         Some(keep(choose("--validator-keys-password-file")?))
     } else {
         at_hand(file)?.map(accept_new).transpose()?

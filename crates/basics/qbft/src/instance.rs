@@ -143,7 +143,7 @@ impl Instance {
             Input::PrepareOwn(value) => self.own_vote = Some(value),
             Input::Skip { from, round } => self.receive_skip(from, round, out),
             Input::Receive(message) => self.receive(message, out),
-            Input::Verdict { value, accept } => self.set_validity(value, accept),
+            Input::Verdict { value, accept } => self.set_verdict(value, accept),
             Input::Dismiss(value) => _ = self.verdicts.insert(value, Verdict::Dismissed),
             Input::Follow(value) => self.follow(value, out),
             Input::Connected(peer) => self.repeat_to(peer, out),
@@ -207,7 +207,7 @@ impl Instance {
         self.input = Some(value);
     }
 
-    fn set_validity(&mut self, value: Hash, accept: bool) {
+    fn set_verdict(&mut self, value: Hash, accept: bool) {
         let verdict = if accept { Verdict::Accepted } else { Verdict::Rejected };
         self.verdicts.insert(value, verdict);
     }

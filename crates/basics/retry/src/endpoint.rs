@@ -8,7 +8,7 @@ use crate::budget::{Budget, Priority};
 use crate::queue::Queue;
 
 /// The polling interval for a request whose retry or hedge depends on the outcome of other requests.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How many hedges of a block request are sent on a timer, without evidence that it was lost. For a signer, the last one goes out when the
 /// attestations are due.
@@ -167,7 +167,7 @@ impl EndpointState {
         };
         let is_first = request.failures == 0 && request.hedges == 0;
         if now < due.max(request.backoff_until) || !self.budget.spend(priority, is_first, now) {
-            return Next::WaitUntil(now + LOOK_AGAIN);
+            return Next::WaitUntil(now + POLL_INTERVAL);
         }
 
         self.tries += 1;
@@ -276,7 +276,7 @@ impl EndpointState {
         let RetryPolicy { priority, backoff, lifetime, .. } = request.policy;
         let has_turn = priority == Priority::Block || queue.next_try_at.is_none_or(|at| at <= now);
         if !has_turn || !self.budget.spend(priority, request.failures == 1, now) {
-            return Next::WaitUntil(now + LOOK_AGAIN);
+            return Next::WaitUntil(now + POLL_INTERVAL);
         }
 
         if let Some(next_try_at) = &mut queue.next_try_at {

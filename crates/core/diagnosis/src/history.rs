@@ -242,7 +242,7 @@ impl History {
     }
 
     /// Updates the history with an event that the engine emitted at `now`.
-    pub fn noticed(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
+    pub fn note_event(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
         match event {
             EngineEvent::Expected { duty, key } => {
                 let is_slashed = self.slashed.contains(&key.0);
@@ -452,7 +452,7 @@ mod tests {
         let duties = [(5, DutyKind::Attester), (5, DutyKind::Proposer), (6, DutyKind::Attester)];
         let duties = duties.map(|(slot, kind)| Duty::new(Slot(slot), kind));
         for duty in duties {
-            history.noticed(&EngineEvent::Expected { duty, key }, PeerIndex(0), now, &spec);
+            history.note_event(&EngineEvent::Expected { duty, key }, PeerIndex(0), now, &spec);
         }
         let excused = duties.map(|duty| history.duties.get(&duty).map(|steps| steps.are_peers_excused));
         assert_eq!(excused, [None, Some(true), Some(false)]);
@@ -485,7 +485,7 @@ mod tests {
         let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
         let time = |slot, ms: i64| Time(spec.slot_start_ns(Slot(slot)) + ms * 1_000_000);
         let mut history = History::default();
-        let mut event = |event, at| history.noticed(&event, PeerIndex(0), at, &spec);
+        let mut event = |event, at| history.note_event(&event, PeerIndex(0), at, &spec);
 
         let duty = Duty::new(Slot(70), DutyKind::Attester);
         let key = GroupKey(PublicKeyBytes([7; 48]));
@@ -516,7 +516,7 @@ mod tests {
             assert!(history.duties.contains_key(&duty), "before epoch {epochs}");
             let later = Duty::new(Slot(70 + epochs * 32), DutyKind::Attester);
             let expected = EngineEvent::Expected { duty: later, key };
-            history.noticed(&expected, PeerIndex(0), time(later.slot.0, 0), &spec);
+            history.note_event(&expected, PeerIndex(0), time(later.slot.0, 0), &spec);
         }
         assert!(!history.duties.contains_key(&duty));
     }
@@ -538,7 +538,7 @@ mod tests {
             EngineEvent::Expected { duty, key },
             EngineEvent::Decided { duty, value, round, leader, duration_ns: None },
         ] {
-            history.noticed(&event, PeerIndex(0), time(500), &spec);
+            history.note_event(&event, PeerIndex(0), time(500), &spec);
         }
         assert_eq!(history.duties[&duty].outcome(slot, slot), Outcome::Open);
         history.happened(

@@ -104,9 +104,9 @@ impl Stretch {
 
         let excess = self.lost - self.duties * USUAL_LOSS;
         // A loss that comes in bursts has not ended just because it is in one of its usual gaps.
-        let usual_delay = (self.epochs - self.good_epochs_in_a_row) / self.poor_epochs.max(1);
+        let usual_gap = (self.epochs - self.good_epochs_in_a_row) / self.poor_epochs.max(1);
         let has_recovered =
-            self.is_poor && self.spared >= RECOVERY && self.good_epochs_in_a_row >= GAP_FACTOR * usual_delay;
+            self.is_poor && self.spared >= RECOVERY && self.good_epochs_in_a_row >= GAP_FACTOR * usual_gap;
         if excess <= 0 || has_recovered {
             *self = Stretch::default();
         } else if excess - self.worst_excesses.iter().sum::<i64>() > POOR_EXCESS {

@@ -131,7 +131,7 @@ impl SignedMessage {
 
     /// Returns the message as JSON.
     pub fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("a statement always makes JSON")
+        serde_json::to_vec(self).expect("a message always makes JSON")
     }
 
     pub(crate) fn is_signed_by(&self, node: &NodePublicKey) -> bool {
@@ -140,7 +140,7 @@ impl SignedMessage {
 
     /// Returns the hash that is signed. The body is serialised again, so the formatting of the received JSON does not affect the hash.
     fn digest(&self) -> [u8; 32] {
-        let body = serde_json::to_vec(&self.body).expect("a statement always makes JSON");
+        let body = serde_json::to_vec(&self.body).expect("a message always makes JSON");
         hash_bytes(&[DOMAIN, &self.lock.0, &[self.operator], &body].concat())
     }
 }

@@ -229,7 +229,7 @@ impl ShareBundle {
 
     /// Serializes the bundle as JSON.
     pub fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("a parcel always makes JSON")
+        serde_json::to_vec(self).expect("a share bundle always makes JSON")
     }
 
     /// Returns the bundle's unencrypted header.

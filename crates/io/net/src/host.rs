@@ -436,6 +436,6 @@ impl TaskContext {
     }
 
     fn id(&self, peer: PeerIndex) -> libp2p::PeerId {
-        self.peer_map.id(peer).expect("every peer of the roster has an identity")
+        self.peer_map.id(peer).expect("every peer of the peer map has an identity")
     }
 }

@@ -111,8 +111,8 @@ impl Settings {
         if !own.is_file() || self.files.iter().any(|read| is_same(read, &own)) {
             return Ok(());
         }
-        let is_requested_for = is_same(directory, Path::new(".")) && self.get("config-file").is_none();
-        self.read_file(if is_requested_for { Origin::File(own) } else { Origin::NodeFile(own) })
+        let is_explicit = is_same(directory, Path::new(".")) && self.get("config-file").is_none();
+        self.read_file(if is_explicit { Origin::File(own) } else { Origin::NodeFile(own) })
     }
 
     /// Returns the default for `validator-keys-dir`, if any. `phalanx run` leaves the keystores to a validator client, unless the operator

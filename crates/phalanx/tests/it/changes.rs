@@ -62,7 +62,7 @@ impl Scene {
             self.key(node),
             unix_now(),
         )
-        .expect("a board")
+        .expect("a pool")
     }
 
     fn key(&self, node: usize) -> cluster::NodeKey {

@@ -104,7 +104,7 @@ impl Seen {
 
 impl Journal {
     /// Records an event from the engine.
-    pub fn noticed(&self, event: &EngineEvent, me: PeerIndex, now: Slot, spec: &Spec) {
+    pub fn note_event(&self, event: &EngineEvent, me: PeerIndex, now: Slot, spec: &Spec) {
         match event {
             EngineEvent::Expected { duty, .. } => self.note(*duty, now, spec, |seen| {
                 seen.present

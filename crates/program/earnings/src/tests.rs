@@ -71,7 +71,7 @@ fn attest(journal: &Journal, slot: u64, validator: u64, missed: Option<Reason>, 
     let absent = (0..4).filter(|peer| !signers.contains(peer)).map(PeerIndex).collect();
     let report = DutyReport { duty, key, missed, rejection: None, participants, absent };
     for event in [EngineEvent::Expected { duty, key }, EngineEvent::Over(report)] {
-        journal.noticed(&event, PeerIndex(0), Slot(slot), &spec());
+        journal.note_event(&event, PeerIndex(0), Slot(slot), &spec());
     }
 }
 
@@ -81,7 +81,7 @@ fn signatures(duties: &[&[usize]]) -> Signatures {
         let duty = Duty::new(Slot(40), DutyKind::Attester);
         let tally =
             Tally { duty, expected: 10, done: 0, missed: BTreeSet::new(), partials: partials.to_vec() };
-        journal.noticed(&EngineEvent::Closed(tally), PeerIndex(0), Slot(72), &spec());
+        journal.note_event(&EngineEvent::Closed(tally), PeerIndex(0), Slot(72), &spec());
     }
     journal.take_signatures()
 }
@@ -179,7 +179,7 @@ fn signatures_that_nobody_takes_are_kept_for_the_latest_five_epochs() {
         for slot in (0..count * 32).step_by(16).map(Slot) {
             let (duty, partials) = (Duty::new(slot, DutyKind::Attester), vec![3, 3, 3, 1]);
             let tally = Tally { duty, expected: 3, done: 3, missed: BTreeSet::new(), partials };
-            journal.noticed(&EngineEvent::Closed(tally), PeerIndex(0), slot, &spec());
+            journal.note_event(&EngineEvent::Closed(tally), PeerIndex(0), slot, &spec());
         }
         let expected = (count.saturating_sub(5)..count).map(|epoch| (Epoch(epoch), (6, vec![6, 6, 6, 2])));
         assert_eq!(journal.take_signatures().epochs, BTreeMap::from_iter(expected));

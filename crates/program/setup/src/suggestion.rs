@@ -205,8 +205,8 @@ pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<Stri
 
 /// Describes how a change affects the signing threshold and the cluster's fault tolerance.
 pub fn signers(before: &Definition, after: &Definition) -> Vec<String> {
-    let [old, new] =
-        [before, after].map(|params| format!("{} of {}", params.threshold, params.operators.len()));
+    let [old, new] = [before, after]
+        .map(|definition| format!("{} of {}", definition.threshold, definition.operators.len()));
     let threshold = if old == new {
         format!("signing threshold: {new} operators (unchanged)")
     } else {
@@ -237,7 +237,8 @@ pub fn new_tolerance(before: &Definition, after: &Definition) -> Option<String> 
 
 /// Returns a warning if the cluster will tolerate fewer offline nodes after the change.
 pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
-    let spare = |params: &Definition| (params.operators.len() as u64).saturating_sub(params.threshold);
+    let spare =
+        |definition: &Definition| (definition.operators.len() as u64).saturating_sub(definition.threshold);
     let afterwards = match spare(after) {
         0 => "after this change a single failure will stop it".to_owned(),
         fewer => format!("after this change it will tolerate only {fewer}"),

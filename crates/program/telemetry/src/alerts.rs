@@ -109,7 +109,7 @@ impl Alerts {
         tokio::spawn(
             shutdown
                 .clone()
-                .run_until_cancelled_owned(alerts.clone().send_alert(outboxes, delivered, memory)),
+                .run_until_cancelled_owned(alerts.clone().run_scheduler(outboxes, delivered, memory)),
         );
         alerts
     }
@@ -125,7 +125,7 @@ impl Alerts {
         let _ = self.0.node.set(monitor);
     }
 
-    async fn send_alert(
+    async fn run_scheduler(
         self,
         outboxes: Vec<Arc<Outbox>>,
         delivered: Arc<AtomicU64>,

@@ -101,7 +101,7 @@ impl NodePair {
         self.step_if_fast(input, &Event::Skip(from, number))
     }
 
-    pub(crate) fn set_validity(&mut self, value: Value, accept: bool) -> Vec<qbft::Message> {
+    pub(crate) fn set_verdict(&mut self, value: Value, accept: bool) -> Vec<qbft::Message> {
         let input = Input::Verdict { value: hash(value), accept };
         self.step(input, &Event::Verdict(value, accept), Time(0))
     }

@@ -126,7 +126,7 @@ impl Walker<'_> {
         if is_own {
             self.cluster.step(node, |pair| pair.prepare_own(value));
         }
-        self.cluster.step(node, |pair| pair.set_validity(value, true));
+        self.cluster.step(node, |pair| pair.set_verdict(value, true));
         if !is_own {
             self.show_proposal(node, number, value);
         }

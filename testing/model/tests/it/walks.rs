@@ -93,7 +93,7 @@ fn prepare(cluster: &mut Cluster, node: usize, dice: &mut Dice) {
         cluster.step(node, |pair| pair.propose(value));
     }
     for value in Value::ALL.into_iter().filter(|_| !dice.one_in(6)) {
-        cluster.step(node, |pair| pair.set_validity(value, true));
+        cluster.step(node, |pair| pair.set_verdict(value, true));
     }
 }
 
@@ -120,7 +120,7 @@ fn step(cluster: &mut Cluster, next: &mut [usize; 3], faults: &Faults, dice: &mu
         cluster.step(node, |pair| pair.time_out());
     } else if dice.one_in(30) {
         let (value, accept) = (dice.value(), !dice.one_in(8));
-        cluster.step(node, |pair| pair.set_validity(value, accept));
+        cluster.step(node, |pair| pair.set_verdict(value, accept));
     } else if dice.one_in(40) {
         let value = dice.value();
         cluster.step(node, |pair| pair.propose(value));

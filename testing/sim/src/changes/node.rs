@@ -189,12 +189,12 @@ impl Node {
     }
 
     fn start(&mut self, action: Action, requested_at: u64, checker: &mut Checker) {
-        let (me, entry) = (self.me(), |id| self.pool.entry(id).expect("the board names it"));
+        let (me, entry) = (self.me(), |id| self.pool.entry(id).expect("the pool names it"));
         match action {
             Action::Release(id) => {
                 checker.uses_shares(me, entry(id), self.now);
                 let said = self.pool.release(id, contents::signatures(id, me), requested_at);
-                self.store(said, checker).expect("the board has asked for it");
+                self.store(said, checker).expect("the pool has asked for it");
             }
             Action::Combine(id) => {
                 let valid =

@@ -221,7 +221,7 @@ impl World<'_> {
                 .at(peer, &format!("approves {id}"), |node, checker| node.approve(id, is_cut_short, checker));
             let (Err(Rejection::Conflict(name)), true) = (&approved, insists) else { return approved };
             let mut ids = self.nodes[&peer].pool.entries().into_iter().map(|entry| entry.id);
-            let other = ids.find(|other| other.to_string() == *name).expect("the board names it");
+            let other = ids.find(|other| other.to_string() == *name).expect("the pool names it");
             if self
                 .at(peer, &format!("declines {other}"), |node, checker| node.decline(other, checker))
                 .is_err()

@@ -289,7 +289,11 @@ fn of_lives() -> Vec<Case> {
             test(lives::a_removal_completes_no_exit),
             Panics("ExitHasConsent"),
         ),
-        of("reconfiguration::VoidEndsAreForgotten", test(lives::a_void_end_stays_void), Panics("TrueReplacement")),
+        of(
+            "reconfiguration::VoidEndsAreForgotten",
+            test(lives::a_void_end_stays_void),
+            Panics("TrueReplacement"),
+        ),
     ]
 }
 

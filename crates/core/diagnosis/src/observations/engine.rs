@@ -56,7 +56,7 @@ impl Observations {
 
     /// Records an event that the engine emitted.
     pub fn note_event(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
-        self.history.noticed(event, me, now, spec);
+        self.history.note_event(event, me, now, spec);
         let epoch_ns = spec.slot_duration_ns().saturating_mul(spec.slots_per_epoch as i64);
         let end = Time(now.0.saturating_add(epoch_ns.saturating_mul(SIGN_EPOCHS)));
         match event {

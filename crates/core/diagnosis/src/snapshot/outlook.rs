@@ -144,7 +144,7 @@ mod tests {
         let needed = Outlook::of(&history.borrow(), Slot(5), &spec, Some(Restart::Stops));
         assert_eq!((needed.quiet_slots, &*needed.lines[1]), (0, "Do not restart: the cluster would stop"));
         let duty = Duty::new(Slot(4), DutyKind::Attester);
-        history.borrow_mut().noticed(
+        history.borrow_mut().note_event(
             &EngineEvent::Expected { duty, key },
             qbft::PeerIndex(0),
             Time(0),

@@ -124,7 +124,7 @@ impl Observer for Processes {
                 _ => {}
             }
             if let (Output::Event(event), Some(books)) = (output, &books) {
-                books.journal.noticed(event, *me, self.spec.slot_at_ns(now.0), &self.spec);
+                books.journal.note_event(event, *me, self.spec.slot_at_ns(now.0), &self.spec);
             }
             if let Output::Event(EngineEvent::BeaconNodes(overview)) = output {
                 observed.beacon = best_beacon_node(overview);

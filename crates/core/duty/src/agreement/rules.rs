@@ -6,7 +6,7 @@ use crate::window::Window;
 use crate::{Duty, DutyKind};
 
 /// The time allowed for honest differences between beacon nodes to resolve, for each of f + 1 leaders.
-const TIMEOUT_MS: u64 = 1_000;
+const GRACE_PERIOD_MS: u64 = 1_000;
 
 /// The consensus configuration: who leads each round, when rounds end, and how values are sent between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl ConsensusRules {
 /// 1 seconds, because beacon nodes do not catch up faster when rounds are shorter.
 pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     let leaders = qbft::faults(config.peers) as u64 + 1;
-    leaders.max((leaders * TIMEOUT_MS).div_ceil(config.timer.round_ms.max(1).into()))
+    leaders.max((leaders * GRACE_PERIOD_MS).div_ceil(config.timer.round_ms.max(1).into()))
 }
 
 /// Returns when the strict validation rules end if rounds can be skipped: when the timer would end the last of the [`strict_rounds`].

@@ -158,7 +158,7 @@ impl Engine {
 
     fn recheck_open_attestations(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.waiting(DutyState::is_agreeing) {
-            if duty.kind != DutyKind::Attester || !self.is_inquired(duty) {
+            if duty.kind != DutyKind::Attester || !self.uses_fan_out(duty) {
                 continue;
             }
             let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(duty.slot), self.now);

@@ -179,7 +179,7 @@ impl Engine {
         agreement.own.fetching = true;
         agreement.own.retry_at = None;
         self.duties.state(duty).planned = None;
-        if self.is_inquired(duty) && !is_decided {
+        if self.uses_fan_out(duty) && !is_decided {
             self.agreement(duty).own.fan_out.open(now);
             return self.advance_fan_out(duty, out);
         }
@@ -274,9 +274,9 @@ impl Engine {
             let data = verified.and_then(|(value, _)| value.content.attestation_data()).copied();
             self.beacon.local.note_vote(source, duty.slot, data, self.now);
         }
-        let is_inquired = self.is_inquired(duty);
+        let uses_fan_out = self.uses_fan_out(duty);
         match (self.duties.agreement_mut(&duty), response) {
-            (Some(agreement), response) if is_inquired && agreement.decided.is_none() => {
+            (Some(agreement), response) if uses_fan_out && agreement.decided.is_none() => {
                 let own = &mut agreement.own;
                 let is_needed = own.fan_out.since.is_some() || own.value.is_none();
                 if let Some(source) = source {

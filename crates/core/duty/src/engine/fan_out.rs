@@ -58,7 +58,7 @@ struct AttestationRank {
 
 impl Engine {
     /// Whether the duty's value is chosen by a fan-out to the beacon nodes. Otherwise the first response is used.
-    pub(super) fn is_inquired(&self, duty: Duty) -> bool {
+    pub(super) fn uses_fan_out(&self, duty: Duty) -> bool {
         match duty.kind {
             DutyKind::Attester => self.beacon.local.len() > 0,
             DutyKind::Proposer => self.beacon.local.len() > 1,
@@ -71,7 +71,7 @@ impl Engine {
     pub(super) fn advance_fan_out(&mut self, duty: Duty, out: &mut Vec<Output>) {
         loop {
             let confirmed = self.confirmed_checkpoints(duty.slot);
-            if !self.is_inquired(duty) {
+            if !self.uses_fan_out(duty) {
                 return;
             }
             let Some(agreement) = self.duties.agreement(&duty) else { return };
@@ -196,9 +196,9 @@ impl Engine {
         {
             return Next::Choose(best.source.0);
         }
-        let peers_to_query =
+        let beacon_nodes_to_query =
             |id: &BeaconNodeId| self.should_fetch_attestation(duty, *id, fan_out, data_of(*id));
-        let sources: Vec<BeaconNodeId> = local.ids().filter(peers_to_query).collect();
+        let sources: Vec<BeaconNodeId> = local.ids().filter(beacon_nodes_to_query).collect();
         if !sources.is_empty() && fan_out.since.is_some() {
             return Next::Request(sources);
         }
@@ -276,10 +276,10 @@ impl Engine {
         if fit.is_empty() && !unqueried(&ranking.preferred).is_empty() {
             return Next::Request(unqueried(&ranking.preferred));
         }
-        let creator_at = fit.iter().filter_map(|(id, _)| fan_out.request(*id)?.ended_at).min();
+        let first_response_at = fit.iter().filter_map(|(id, _)| fan_out.request(*id)?.ended_at).min();
         let budget_ends = self.window.due(duty).plus_ms(self.building_ms(duty.slot));
-        let until =
-            creator_at.map_or(since.plus_ms(LAST_RESORT_MS), |at| at.plus_ms(GRACE_MS).max(budget_ends));
+        let until = first_response_at
+            .map_or(since.plus_ms(LAST_RESORT_MS), |at| at.plus_ms(GRACE_MS).max(budget_ends));
         let is_awaited = |id: BeaconNodeId| is_fit(id) || (fit.is_empty() && unfit.is_empty());
         if now < until && fan_out.running().any(|(id, _)| is_awaited(id)) {
             return Next::WaitUntil(until);

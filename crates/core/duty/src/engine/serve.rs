@@ -143,7 +143,7 @@ impl Engine {
 
     /// Responds to the requests held for the duty, once the duty is decided and no permit is pending.
     pub(super) fn respond_to_held_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        if !self.is_answerable(duty) {
+        if !self.can_be_served(duty) {
             return;
         }
         for (request, query) in self.duties.release(duty) {
@@ -152,7 +152,7 @@ impl Engine {
         }
     }
 
-    fn is_answerable(&self, duty: Duty) -> bool {
+    fn can_be_served(&self, duty: Duty) -> bool {
         matches!(
             self.permit_status(duty),
             Some(

@@ -25,13 +25,13 @@ fn left_out(request: BeaconRequest) -> Option<&'static str> {
     }
 }
 
-/// Runs one case, in which the leader of the block's round `dead` is down, and the leader of round `lapsing` hits the transient fault.
+/// Runs one case, in which the leader of the block's round `dead` is down, and the leader of round `faulty` hits the transient fault.
 /// Returns what was lost, or `None` if that node never made the request.
 fn losses(
     request: BeaconRequest,
     fault: TransientFault,
     is_gloas: bool,
-    [dead, lapsing]: [u64; 2],
+    [dead, faulty]: [u64; 2],
 ) -> Option<Vec<String>> {
     let mut world = World::new(Settings {
         rules: ConsensusRules::FAST,
@@ -42,12 +42,12 @@ fn losses(
         head_ms: if request == BeaconRequest::Header { None } else { Some(2_000) },
         ..Settings::default()
     });
-    let [dead, lapsing] = [dead, lapsing].map(|round| leader(proposing(SLOT), round as _, 4));
+    let [dead, faulty] = [dead, faulty].map(|round| leader(proposing(SLOT), round as _, 4));
     world.run_until_slot(2);
     world.crash(dead);
     let is_ahead = matches!(request, BeaconRequest::Checkpoints | BeaconRequest::PublishPreferences);
     world.run_until(world.at(if is_ahead { 2 } else { SLOT - 1 }, 11_900));
-    let beacon = &mut world.nodes[lapsing].beacon;
+    let beacon = &mut world.nodes[faulty].beacon;
     beacon.next_transient_fault = Some((request, fault));
     if request == BeaconRequest::Header {
         beacon.build_ms = 600;
@@ -71,7 +71,7 @@ fn losses(
             lost.push(format!("the head of slot {slot}"));
         }
     }
-    if world.nodes[lapsing].beacon.next_transient_fault.is_some() { None } else { Some(lost) }
+    if world.nodes[faulty].beacon.next_transient_fault.is_some() { None } else { Some(lost) }
 }
 
 fn assert_costs_nothing(fault: TransientFault) {

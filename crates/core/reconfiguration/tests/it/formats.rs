@@ -39,7 +39,7 @@ fn messages_never_change() {
     let sample: Vec<&str> = include_str!("statements.jsonl").lines().collect();
     assert_eq!(written, sample);
     let read: Vec<SignedMessage> =
-        sample.iter().map(|line| serde_json::from_str(line).expect("a statement")).collect();
+        sample.iter().map(|line| serde_json::from_str(line).expect("a message")).collect();
     assert_eq!(read, all);
 }
 

@@ -6,11 +6,11 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, timeout_at};
 
-/// Runs the requests concurrently, and returns their responses in request order. After each response, `timeout` may return how much longer
+/// Runs the requests concurrently, and returns their responses in request order. After each response, `remaining_wait` may return how much longer
 /// to wait for the rest. Requests that have not finished by the earliest such deadline are dropped, and yield `None`.
 pub(super) async fn gather<T>(
     requests: Vec<impl Future<Output = T>>,
-    timeout: impl Fn(&[Option<T>]) -> Option<Duration>,
+    remaining_wait: impl Fn(&[Option<T>]) -> Option<Duration>,
 ) -> Vec<Option<T>> {
     let mut responses = Vec::new();
     let mut running = FuturesUnordered::new();
@@ -27,6 +27,6 @@ pub(super) async fn gather<T>(
         };
         let Some((place, response)) = next else { return responses };
         responses[place] = Some(response);
-        end = end.into_iter().chain(timeout(&responses).map(|more| Instant::now() + more)).min();
+        end = end.into_iter().chain(remaining_wait(&responses).map(|more| Instant::now() + more)).min();
     }
 }

@@ -65,7 +65,7 @@ async fn a_head_topic_that_every_beacon_node_has_refused_is_refused() {
     let client = client([first.url(), second.url()]);
     let api = Api::start(client.clone()).await;
     for (position, status) in [(0, 200), (1, 400)] {
-        client.at(position).events(&["head_v2"]).next().await.expect("the refusal");
+        client.at(position).events(&["head_v2"]).next().await.expect("the rejection");
         assert_eq!(api.get("/eth/v1/events?topics=head_v2").await.status(), status);
     }
 }

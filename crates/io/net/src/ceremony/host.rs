@@ -228,7 +228,7 @@ impl TaskContext {
         for peer in self.peer_map.others() {
             let client = SyncClient {
                 peer,
-                id: self.peer_map.id(peer).expect("every peer of the roster has an identity"),
+                id: self.peer_map.id(peer).expect("every peer of the peer map has an identity"),
                 header: header.clone(),
                 control: self.control.clone(),
                 connected: self.connected.clone(),

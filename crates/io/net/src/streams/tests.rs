@@ -80,7 +80,7 @@ async fn the_first_protocol_both_speak_is_taken() {
 #[tokio::test]
 async fn a_protocol_the_peer_does_not_speak_shows_when_the_stream_is_read() {
     let (control, peer, _inbound) = connected(&[OLD], Limits::default()).await;
-    let (_, mut stream) = control.open(peer, vec![NEW]).await.expect("the refusal comes later");
+    let (_, mut stream) = control.open(peer, vec![NEW]).await.expect("the rejection comes later");
     stream.write_all(b"x").await.expect("an open stream");
     stream.close().await.expect("an open stream");
     let error = stream.read(&mut [0]).await.expect_err("the peer refuses");

@@ -27,9 +27,9 @@ const LIDO_DIRECTORY: &str = "lido";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) enum Reader {
     /// The operator who makes the deposits for a cluster run with `phalanx up`.
-    FirstOperator,
+    Creator,
     /// Any other operator of a cluster run with `phalanx up`, who must not deposit as well.
-    OtherOperator,
+    Invitee,
     /// Someone who explicitly requested the advice.
     Requester,
 }
@@ -96,7 +96,7 @@ pub(in crate::command) fn advice_text(
 
     let split = Split::of(advice, lock);
     lines.extend(stranded(&split));
-    if split.has_next_step() && reader == Reader::OtherOperator {
+    if split.has_next_step() && reader == Reader::Invitee {
         let task =
             if split.own.needs_payment() { "will make the deposits" } else { "will upload the keys to Lido" };
         lines.push(format!("Operator 0 {task}. You only need to keep this node running."));
@@ -320,7 +320,7 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     let launchpad = lock.definition.network().and_then(|network| network.launchpad());
     let launchpad = launchpad.map(|site| format!(" ({site})")).unwrap_or_default();
     let who = match reader {
-        Reader::FirstOperator => {
+        Reader::Creator => {
             "As operator 0, you can make the deposits now. Send them only once, and skip this if you just did"
         }
         _ => "One operator can make the deposits now. Send them only once, and skip this if someone just did",

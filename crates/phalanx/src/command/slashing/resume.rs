@@ -46,8 +46,8 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         )?;
         return Ok(ExitCode::SUCCESS);
     }
-    void_abandoned_end(arguments)?;
-    require_no_end(&arguments.node)?;
+    void_abandoned_replacement(arguments)?;
+    require_no_replacement(&arguments.node)?;
     let Some(handover) = ledger.handover() else {
         if bring_back_archived_lock(&arguments.node)? {
             return Ok(ExitCode::SUCCESS);
@@ -119,7 +119,7 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
 
 /// Voids the replacement proof of a change that this node abandoned, once the operator confirms. A malicious peer can complete such a proof
 /// long after the others have given up, and that must not stop them permanently.
-fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
+fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
     let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
     // A restored node lacks the files of the ceremony, but its peers send it its own word that the change has failed.
@@ -149,7 +149,7 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
 }
 
 /// Fails if there is proof that new key shares exist. Except for an abandoned change, a single operator cannot override that proof.
-fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
+fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
             "the other operators have proved that the cluster reshared its keys, so this node's key shares expire after epoch {last}. \
@@ -187,7 +187,7 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
                 .help(format!("copy it to {} and start the node", lock_rotation.finished_lock().display()))
         );
     }
-    require_no_end(node)?;
+    require_no_replacement(node)?;
     stored.drop_held_signatures(id);
     if let Ok(failure) = stored.pool.fail(id, now) {
         stored.store(&failure)?;
@@ -224,7 +224,7 @@ fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
 fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<()> {
     // The shares of a backup that has the change may still sign until their end.
     if LockRotation::of(&node.data()).suggestion().is_none() {
-        require_no_end(node)?;
+        require_no_replacement(node)?;
     }
     backups::confirm_shares(&node.data(), node.lock()?.lock_hash, unix_now())?;
     terminal::say(&format!(

@@ -92,8 +92,7 @@ fn wait_for_advice(
         let caution = advice::unreported_backups(&advised, &view.with_backup(&lock, None));
         let blocker = match advised {
             Ok(advice) => {
-                let reader =
-                    if view.position() == Some(0) { Reader::FirstOperator } else { Reader::OtherOperator };
+                let reader = if view.position() == Some(0) { Reader::Creator } else { Reader::Invitee };
                 return Ok(
                     caution + &advice::advice_text(&advice, &lock, &nodes, &chain.problems, reader, data)?
                 );

@@ -212,7 +212,7 @@ fn assert_each_kind_changes_only_what_is_shown(approval: Approval) {
         for (name, node) in [("meant", 1), ("sibling", 2)] {
             let data = DataDirectory::at(&fleet.join(name));
             let mut pool =
-                StoredPool::open(&data, Arc::clone(&lock), scene.key(node), unix_now()).expect("a board");
+                StoredPool::open(&data, Arc::clone(&lock), scene.key(node), unix_now()).expect("a pool");
             pool.store(&suggestion).expect("it is stored");
         }
         let id = suggestion.id().hex();

@@ -45,11 +45,11 @@ fn calls_to_other_hosts(program: &Command, flags: &str) -> Vec<String> {
         call.contains("sa_family=AF_INET") && !call.contains("\"127.0.0.1\"") && !call.contains("\"::1\"")
     };
     // The node looks up its route by connecting a UDP socket, which sends nothing. A TCP connect would return EINPROGRESS.
-    let requests_for_route = |call: &&str| {
+    let is_route_probe = |call: &&str| {
         let is_probe = call.contains("\"203.0.113.77\"") || call.contains("\"2001:db8:ffff:ffff::1\"");
         is_probe && call.contains(" connect(") && call.contains("htons(9)") && !call.contains("EINPROGRESS")
     };
-    calls.lines().filter(leaves).filter(|call| !requests_for_route(call)).map(str::to_owned).collect()
+    calls.lines().filter(leaves).filter(|call| !is_route_probe(call)).map(str::to_owned).collect()
 }
 
 #[test]

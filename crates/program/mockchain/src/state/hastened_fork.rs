@@ -10,9 +10,9 @@ const DETECTION_SLOTS: u64 = 6;
 impl ChainState {
     /// Moves Gloas to the first epoch for which nodes can prepare, unless it comes earlier anyway. Returns the fork's epoch.
     pub(crate) fn hasten_gloas(&mut self, now_ns: i64) -> Epoch {
-        let noticed_in = self.spec.epoch_of(Slot(self.slot_at(now_ns).0 + DETECTION_SLOTS));
+        let detected_in = self.spec.epoch_of(Slot(self.slot_at(now_ns).0 + DETECTION_SLOTS));
         // Proposers announce their preferences in the whole epoch before the fork.
-        let earliest = Epoch(noticed_in.0 + 2);
+        let earliest = Epoch(detected_in.0 + 2);
         let gloas = self.spec.forks.iter_mut().find(|scheduled| scheduled.fork == Fork::Gloas);
         let gloas = gloas.expect("all known forks have a version");
         if earliest < gloas.epoch {

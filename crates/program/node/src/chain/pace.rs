@@ -45,7 +45,7 @@ pub(crate) enum Withheld {
     #[error(
         "a slow beacon node response could have delayed duties, so optional requests are paused until epoch {0}"
     )]
-    Paused(Epoch),
+    BackingOff(Epoch),
     #[error("the beacon node would have to replay an old state, which requires --optional-requests all")]
     OldState,
 }
@@ -142,7 +142,7 @@ impl Pace {
     pub(crate) fn allows(&self, epoch: Epoch, now: Epoch) -> Result<(), Withheld> {
         match self.chain.config.optional_requests {
             OptionalRequests::Off => Err(Withheld::Off),
-            _ if now < self.backoff.until => Err(Withheld::Paused(self.backoff.until)),
+            _ if now < self.backoff.until => Err(Withheld::BackingOff(self.backoff.until)),
             OptionalRequests::Recent if epoch.0 + RECENT_EPOCHS < now.0 => Err(Withheld::OldState),
             OptionalRequests::Recent | OptionalRequests::All => Ok(()),
         }
@@ -304,7 +304,10 @@ mod tests {
             let start_ns = spec.slot_start_ns(Slot(8 * epoch + 1));
             pace.until_ns = start_ns - margin_ns(&spec);
             pace.note_response(start_ns + late_ms * 1_000_000);
-            assert_eq!(pace.allows(Epoch(epoch), Epoch(epoch)).err(), until.map(Epoch).map(Withheld::Paused));
+            assert_eq!(
+                pace.allows(Epoch(epoch), Epoch(epoch)).err(),
+                until.map(Epoch).map(Withheld::BackingOff)
+            );
         }
     }
 

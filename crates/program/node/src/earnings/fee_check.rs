@@ -320,7 +320,7 @@ mod tests {
             &check.chain.config,
             EngineEvent::BlockChosen { duty: Duty::new(slot, DutyKind::Proposer), leader: PeerIndex(1) },
         );
-        config.status.journal.noticed(&chosen, PeerIndex(0), slot, &config.spec);
+        config.status.journal.note_event(&chosen, PeerIndex(0), slot, &config.spec);
         assert!(check.check(slot, Root([7; 32])).await.is_none() && !check.is_checked(slot, root).await);
         check.chain.config.status.add_fee(check.unchecked(slot));
         assert!(!check.is_checked(slot, root).await, "an outage of the beacon node hides nothing for good");

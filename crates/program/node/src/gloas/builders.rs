@@ -97,19 +97,19 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
     let started = unix_now();
     let mut list = config.builders.list();
     let mut since = list.timestamp.max(gloas::begins(&config.spec).unwrap_or(0));
-    let mut outcome = None;
+    let mut last_inputs = None;
     loop {
         chain.quiet_moment().await;
         if list != config.builders.list() {
             list = config.builders.list();
             since = since.max(unix_now());
         }
-        let updates =
+        let inputs =
             Some((since, config.status.earnings.fees().into_iter().next(), config.client.chosen_builders()));
-        if outcome == updates {
+        if last_inputs == inputs {
             continue;
         }
-        outcome = updates;
+        last_inputs = inputs;
 
         // A block that no beacon node has shown names no address, and its winner is unknown.
         let mut blocks = stored_fees(history.clone(), SAMPLED_BLOCKS).await;
@@ -146,15 +146,15 @@ impl Wins<'_> {
         let has_winner = listed
             .iter()
             .any(|builder| self.blocks.iter().any(|fee| self.may_have_won(builder, fee, listed)));
-        let timeout = if has_winner { BLOCKS_PER_BUILDER * listed.len() } else { BLOCKS_WITHOUT_WINNER };
-        let latest = self.blocks.get(..timeout)?;
+        let sample_size = if has_winner { BLOCKS_PER_BUILDER * listed.len() } else { BLOCKS_WITHOUT_WINNER };
+        let latest = self.blocks.get(..sample_size)?;
         let losers =
             listed.iter().filter(|builder| !latest.iter().any(|fee| self.may_have_won(builder, fee, listed)));
         let names: Vec<String> = losers.map(Builder::name).collect();
         if names.is_empty() {
             return None;
         }
-        Some(Gap::BuildersNeverWin(names, timeout))
+        Some(Gap::BuildersNeverWin(names, sample_size))
     }
 
     fn may_have_won(&self, builder: &Builder, fee: &Fee, listed: &[Builder]) -> bool {

@@ -118,7 +118,7 @@ async fn a_route_that_a_duty_has_missed_is_tested_until_it_is_there() {
     block.await.expect_err("the route is missing");
     assert!(scene.beacon_node().await.expect("a gap").text().contains("/eth/v4/validator/blocks"));
     scene.respond(400, "");
-    assert!(scene.beacon_node().await.expect("a refusal proves nothing").is_inconclusive());
+    assert!(scene.beacon_node().await.expect("a rejection proves nothing").is_inconclusive());
     scene.respond(200, "");
     assert_eq!(scene.beacon_node().await, None);
 }

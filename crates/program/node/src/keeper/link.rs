@@ -36,11 +36,11 @@ type Reply = Result<Response, Failure>;
 pub(crate) struct Link(Arc<dyn Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync>);
 
 impl Link {
-    /// Creates a link that passes each request to the function `response`.
+    /// Creates a link that passes each request to the function `handler`.
     pub(crate) fn new(
-        response: impl Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync + 'static,
+        handler: impl Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync + 'static,
     ) -> Link {
-        Link(Arc::new(response))
+        Link(Arc::new(handler))
     }
 
     /// Creates a link that sends requests over a socket. The keeper calls [`Link::serve`] on the socket's other end.

@@ -175,7 +175,7 @@ impl Runtime {
         let now = self.parts.clock.now();
         self.parts.metrics.count(event, now, &self.parts.spec);
         let spec = &self.parts.spec;
-        self.parts.status.journal.noticed(event, self.parts.me, spec.slot_at_ns(now.0), spec);
+        self.parts.status.journal.note_event(event, self.parts.me, spec.slot_at_ns(now.0), spec);
         self.parts.status.update(|state| state.note_event(event, self.parts.me, now, spec));
         if let EngineEvent::Fault { peer, .. } = event
             && !self.may_log_fault(*peer)

@@ -78,7 +78,7 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
             .expect("written");
         let mut stored =
             StoredPool::open(&data, Arc::new(cluster.lock.clone()), node.key.clone(), unix_now())
-                .expect("a board");
+                .expect("a pool");
         let harmless = reconfiguration::SignedMessage::sign(
             cluster.lock.lock_hash,
             qbft::PeerIndex(position as u8),

@@ -128,7 +128,7 @@ fn forge_a_ceremony(config: &Config, own: &Path) {
         load_key(&config.private_key_file).expect("its key"),
     );
     let mut stored =
-        StoredPool::open(&config.data, lock.clone().into(), key.clone(), unix_now()).expect("its board");
+        StoredPool::open(&config.data, lock.clone().into(), key.clone(), unix_now()).expect("its pool");
     let mut pool = reconfiguration::SuggestionPool::new(lock.into(), key).expect("it is an operator");
     let suggestion = pool.suggest(Content::NewShares, unix_now(), 3_600).expect("it is sound");
     let approval = pool.approve(suggestion.id(), unix_now()).expect("it is open");

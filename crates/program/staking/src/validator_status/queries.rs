@@ -56,17 +56,17 @@ impl Request {
             self.facts(Endpoints { urls: vec![url.clone()], ..endpoints.clone() }, lock, data)
         };
         let mut allowed = Vec::new();
-        let mut pending = Vec::new();
+        let mut failures = Vec::new();
         for response in join_all(endpoints.urls.iter().map(send)).await {
             match response {
                 Ok(Ok(facts)) => allowed.push(self.check(lock, &facts)?),
-                Ok(Err(stale)) => pending.push(stale),
-                Err(error) => pending.push(error.to_string()),
+                Ok(Err(stale)) => failures.push(stale),
+                Err(error) => failures.push(error.to_string()),
             }
         }
         let mut allowed = allowed.into_iter();
         let Some(mut first) = allowed.next() else {
-            return Err(format!("no beacon node has a recent, verified head: {}", pending.join("; ")));
+            return Err(format!("no beacon node has a recent, verified head: {}", failures.join("; ")));
         };
         if allowed.any(|other| (other.chain_id, &other.transactions) != (first.chain_id, &first.transactions))
         {
@@ -76,11 +76,11 @@ impl Request {
         }
         // A lie about the target loses the money, and the beacon node that is unheard may be the honest one.
         if matches!(self.action, Action::TopUp(_) | Action::Consolidate(_)) {
-            if !pending.is_empty() {
+            if !failures.is_empty() {
                 return Err(format!(
                     "every beacon node must confirm where these funds go, but some could not: {}. Try again when they are synced, or \
                      list only working beacon nodes that you trust with --beacon-node",
-                    pending.join("; ")
+                    failures.join("; ")
                 ));
             }
             if endpoints.urls.iter().collect::<BTreeSet<_>>().len() == 1 {
@@ -92,7 +92,7 @@ impl Request {
             }
         }
         first.notes.extend(
-            pending.iter().map(|why| format!("Warning: a beacon node could not confirm this: {why}.")),
+            failures.iter().map(|why| format!("Warning: a beacon node could not confirm this: {why}.")),
         );
         Ok(first)
     }

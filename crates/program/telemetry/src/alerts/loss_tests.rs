@@ -69,7 +69,7 @@ impl Node {
         for _ in 0..slots {
             let (duty, now, history) =
                 (Duty::new(Slot(self.slot), kind), self.now(), &mut self.status.history);
-            history.noticed(&EngineEvent::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
+            history.note_event(&EngineEvent::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
             if let Fate::Missed(reason) = fate {
                 let (participants, absent) = (Vec::new(), Vec::new());
                 let report = DutyReport {
@@ -80,7 +80,7 @@ impl Node {
                     participants,
                     absent,
                 };
-                history.noticed(&EngineEvent::Over(report), PeerIndex(0), now, &self.spec);
+                history.note_event(&EngineEvent::Over(report), PeerIndex(0), now, &self.spec);
             } else {
                 history.happened(
                     &Input::Published { duty, assignments: vec![KEY.into()], accepted: true },
@@ -96,7 +96,7 @@ impl Node {
         if matches!(kind, DutyKind::Attester | DutyKind::SyncMessage) && fate == Fate::LeftOut {
             let (duty, history) = (Duty::new(Slot(self.slot), kind), &mut self.status.history);
             let now = Time(self.spec.slot_start_ns(duty.slot));
-            history.noticed(&EngineEvent::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
+            history.note_event(&EngineEvent::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
             history.happened(
                 &Input::Published { duty, assignments: vec![KEY.into()], accepted: true },
                 now,

@@ -50,14 +50,14 @@ fn unpaid_text(lock: &Lock, nodes: &[NodeState], reader: Reader, data: &Path) ->
 fn the_first_operator_is_shown_one_file_and_the_others_none() {
     let (lock, data) = cluster(&[]);
     assert_eq!(
-        unpaid_text(&lock, &READY, Reader::FirstOperator, data.path()),
+        unpaid_text(&lock, &READY, Reader::Creator, data.path()),
         "All 4 nodes are online and running the same cluster lock.\nWithdrawal address:\n  0x0202020202020202020202020202020202020202  \
          2 validators\n\nIf a pool or contract makes the deposits, do not deposit anything yourself. See docs/operate/pools.md.\nAs \
          operator 0, you can make the deposits now. Send them only once, and skip this if you just did:\nupload ./deposit-data.json to \
          the launchpad for hoodi (https://hoodi.launchpad.ethereum.org).\nThis deposits 32 ETH for each of 2 validators.\nDo not use \
          any other deposit file.\nThe other operators do not need to do anything."
     );
-    assert!(!unpaid_text(&lock, &READY, Reader::OtherOperator, data.path()).contains(".json"));
+    assert!(!unpaid_text(&lock, &READY, Reader::Invitee, data.path()).contains(".json"));
 }
 
 #[test]
@@ -216,10 +216,10 @@ fn nobody_is_advised_to_pay_for_a_lido_validator() {
         ("mainnet", &[], false, "a Lido vault on mainnet, not on this network"),
     ] {
         let (lock, data) = cluster_with(amounts, &[withdrawal_vault(network)], compounding);
-        for reader in [Reader::FirstOperator, Reader::OtherOperator, Reader::Requester] {
+        for reader in [Reader::Creator, Reader::Invitee, Reader::Requester] {
             let text = unpaid_text(&lock, &nodes, reader, data.path());
             assert_requests_no_payment(&text);
-            assert!(reader == Reader::OtherOperator || text.contains(expected), "{text}");
+            assert!(reader == Reader::Invitee || text.contains(expected), "{text}");
         }
 
         let key = lock.validators[0].group_key;

@@ -72,10 +72,10 @@ impl Jobs {
 
     /// Starts a job for the action. Does nothing if the action was attempted recently, or if a job of the same kind is running.
     pub(super) fn start(&mut self, action: Action) {
-        let is_paused =
+        let is_delayed =
             self.attempts.iter().any(|attempt| attempt.action == action && Instant::now() < attempt.retry_at);
         let has_similar_job = self.running.iter().any(|running| is_same_kind(running, &action));
-        if is_paused || has_similar_job {
+        if is_delayed || has_similar_job {
             return;
         }
         self.running.push(action.clone());

@@ -451,7 +451,7 @@ impl Call {
             Err(why) => why,
         };
         if self.last_response.elapsed() >= SILENCE {
-            let query = match why {
+            let hint = match why {
                 QueryError::Refused => {
                     "Is it running? The invitation may also have been withdrawn or replaced by a newer one."
                 }
@@ -459,7 +459,7 @@ impl Call {
                     "Is it running, and is its port reachable? If not, another operator can invite you."
                 }
             };
-            self.say(format!("the inviting node is not responding ({}). {query} Retrying", self.places));
+            self.say(format!("the inviting node is not responding ({}). {hint} Retrying", self.places));
         }
         sleep(POLL_INTERVAL).await;
         None
