@@ -23,7 +23,7 @@ pub(super) fn lines(file: &syn::File, module_path: &str) -> Vec<String> {
 
         // The message and its format arguments come after the fields.
         let fields = arguments.take_while(|argument| !matches!(argument, [] | [TokenTree::Literal(_)]));
-        by_target.entry(target).or_default().extend(fields.flat_map(names));
+        by_target.entry(target).or_default().extend(fields.flat_map(|field| names(file, field)));
     }
 
     let line = |(target, names): (String, BTreeSet<String>)| {
@@ -51,7 +51,7 @@ fn calls(tokens: TokenStream) -> Vec<Vec<TokenTree>> {
 }
 
 /// A field's name. A topic also yields its value, which labels the `app_log_*` metrics.
-fn names(field: &[TokenTree]) -> Vec<String> {
+fn names(file: &syn::File, field: &[TokenTree]) -> Vec<String> {
     let name: String = field
         .iter()
         .take_while(|token| !is_punctuation(token, '='))
@@ -60,9 +60,7 @@ fn names(field: &[TokenTree]) -> Vec<String> {
         .collect();
 
     match field {
-        [_, _, TokenTree::Literal(value)] if name == "topic" => {
-            vec![name, format!("topic={}", value.to_string().trim_matches('"'))]
-        }
+        [_, _, value @ ..] if name == "topic" => vec![name, format!("topic={}", string_value(file, value))],
         _ => vec![name],
     }
 }
