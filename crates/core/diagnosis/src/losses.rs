@@ -99,7 +99,7 @@ pub struct Loss {
     pub(crate) advice: Advice,
 }
 
-/// The names of the subjects that are losses, for the metric `phalanx_losing`.
+/// Returns the label values of the metric `phalanx_losing`: one for each way in which the validators can lose rewards or fees.
 pub fn names() -> impl Iterator<Item = &'static str> {
     let of_fees = [
         Subject::Fees,

@@ -81,7 +81,7 @@ pub struct FrostCommitment {
     pub commitment: Vec<[u8; 48]>,
 }
 
-/// The keys of one validator, as a member computed them.
+/// One validator's public key and a member's public key share, as that member computed them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrostKey {
     /// The validator's position among the new validators, from 0.

@@ -229,7 +229,8 @@ impl Schedule {
         }
     }
 
-    /// Records that the epoch's duties came only from unhealthy beacon nodes, and marks them as lagging if the head is too old.
+    /// Records that the epoch's duties came only from unhealthy beacon nodes. If their head is too old or unknown, the duties may be wrong,
+    /// and `is_from_lagging_node` returns true for them.
     ///
     /// The shuffling depends on every block up to the end of `epoch - 2`, so a beacon node that is missing one of them returns the wrong
     /// validators. A beacon node that has reported no head is just starting, and may have lost its blocks.

@@ -118,7 +118,7 @@ impl SuggestionPool {
             .collect()
     }
 
-    /// Returns the suggestions that have led to new key shares.
+    /// Returns the suggested cluster changes whose key ceremony has produced new key shares, whether or not those are in use yet.
     pub fn suggestions_with_new_shares(&self) -> impl Iterator<Item = &SignedMessage> {
         // Only a change that made new key shares has a `last_epoch`: the last epoch in which the old shares may sign.
         let with_new_shares = self.entries.values().filter(|entry| entry.last_epoch().is_some());

@@ -181,7 +181,7 @@ impl WatermarkFile {
     }
 }
 
-/// Converts the file's content to the form that the engine uses.
+/// Converts the parsed file to the in-memory record of each peer's highest signatures, which the rollback check uses.
 fn to_memory(content: Content) -> PeerMemory {
     let to_watermark = |Mark { key, source, target, block }: Mark| {
         let vote = source.zip(target).map(|(source, target)| AttestationEpochs { source, target });

@@ -38,9 +38,10 @@ struct Announcement {
     data: String,
 }
 
+/// The chain head that is currently forwarded to validator clients.
 struct Followed {
     head: Head,
-    /// The endpoint whose announcement is followed.
+    /// The position of the beacon node whose head event was chosen.
     source: usize,
     since: Instant,
     /// For each topic, the event that was forwarded to validator clients for this head: its endpoint's position, and its data.
