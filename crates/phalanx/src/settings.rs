@@ -139,7 +139,7 @@ pub(crate) struct Settings {
     /// The settings that are in effect.
     pub(crate) taken: Vec<Setting>,
     /// Flags given with an empty value on the command line. They mask any value from environment variables and files.
-    emptied: Vec<Setting>,
+    emptied: Vec<String>,
     /// The remaining command-line arguments: switches and positional arguments.
     other_words: Vec<OsString>,
     /// The configuration files that were read.
@@ -362,7 +362,7 @@ impl Settings {
 
     /// Returns true if a higher-priority source has already set or cleared the flag.
     fn is_settled(&self, name: &str) -> bool {
-        self.get(name).is_some() || self.emptied.iter().any(|empty| empty.name == name)
+        self.get(name).is_some() || self.emptied.iter().any(|empty| empty == name)
     }
 
     /// Returns all values of a repeatable flag as one comma-separated list.

@@ -151,7 +151,7 @@ impl Settings {
         });
         let is_deliberate = is_replaced
             || name == ENDPOINTS
-            || self.emptied.iter().any(|emptied| emptied.name == name)
+            || self.emptied.iter().any(|emptied| emptied == name)
             || self.last_start.from_files.contains(name);
 
         !is_deliberate && !self.is_in_effect(flag, name, value, directory)

@@ -138,7 +138,7 @@ impl Settings {
                 return Err(wrong_usage(error));
             }
 
-            self.emptied.push(setting.clone());
+            self.emptied.push(setting.name.clone());
             // This is the manual's way to leave the signing to another program.
             if name == "validator-keys-dir" {
                 return Ok(());

@@ -122,9 +122,12 @@ impl Settings {
     /// Whether the command line clears this setting with an empty value, which 0.7.0 remembered. Any other value must leave the line in
     /// place: once that flag is removed, the node would run without a client CA, or with another slashing DB.
     fn is_cleared(&self, name: &str) -> bool {
+        // For some flags, such as `--graffiti`, the empty string is an ordinary value.
+        let is_given_as_empty = self.get(name).is_some_and(|setting| setting.origin == Origin::Flag)
+            && self.joined(name).is_empty();
+
         // The line of the beacon nodes only limits who gets the headers.
-        name != ENDPOINTS
-            && self.emptied.iter().any(|setting| setting.name == name && setting.origin == Origin::Flag)
+        name != ENDPOINTS && (is_given_as_empty || self.emptied.iter().any(|emptied| emptied == name))
     }
 
     /// Comments out the migrated lines that this start no longer uses, so that they cannot take effect again.

@@ -456,6 +456,10 @@ fn a_migrated_line_ends_when_a_flag_clears_it_but_outlasts_another_value() {
         assert_eq!(settings.text("graffiti"), is_kept.then_some("old"), "{word}");
         assert!(settings.given("builder-api").is_some());
     }
+
+    let node = Node::migrated(&[("builder-boost-factor", "500")]);
+    node.up(&[A, "--builder-boost-factor="]);
+    assert_eq!(node.up(&[A]).text("builder-boost-factor"), None);
 }
 
 #[test]
