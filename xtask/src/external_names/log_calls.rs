@@ -60,7 +60,7 @@ fn names(file: &syn::File, field: &[TokenTree]) -> Vec<String> {
         .collect();
 
     match field {
-        [_, _, value @ ..] if name == "topic" => vec![name, format!("topic={}", string_value(file, value))],
+        [_, _, _] if name == "topic" => vec![name, format!("topic={}", string_value(file, &field[2..]))],
         _ => vec![name],
     }
 }
