@@ -131,8 +131,10 @@ impl Settings {
                 Some(source) if !repeats => format!("{} sets a beacon node", source.origin),
                 _ => continue,
             };
+            let instead =
+                self.given(name).map(|setting| format!(", so {setting} applies")).unwrap_or_default();
             warnings.push(format!(
-                "not reusing --{name} from the last start, because {reason}. To make it permanent, set {name} in {}",
+                "not reusing --{name} from the last start, because {reason}{instead}. To make it permanent, set {name} in {}",
                 own_file.display()
             ));
         }

@@ -458,6 +458,10 @@ fn a_migrated_line_ends_when_a_flag_clears_it_but_outlasts_another_value() {
     }
 
     let node = Node::migrated(&[("builder-boost-factor", "500")]);
+    node.up(&[A, "--builder-boost-factor=1"]);
+    let applies = format!("so builder-boost-factor in {} applies", node.own_file().display());
+    assert!(warns(&node.up(&[A]), &applies));
+
     node.up(&[A, "--builder-boost-factor="]);
     assert_eq!(node.up(&[A]).text("builder-boost-factor"), None);
 }
