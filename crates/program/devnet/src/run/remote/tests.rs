@@ -40,7 +40,9 @@ async fn half_a_chain(slots: u64) -> Chain {
         clock: Some(clock.clone()),
         only_exits: false,
     });
-    until(|| client.is_ready()).await;
+    // The client announces its fee recipient in the background, and these slots take no real time.
+    until(|| client.is_ready() && chain.prepared(ValidatorIndex(0), Slot(1)).is_some()).await;
+
     let is_own = |validator: ValidatorIndex| validator.0 < 8;
     for slot in (0..=slots).map(Slot) {
         clock.set(slot.0 as i64 * SLOT_NS);
@@ -83,7 +85,7 @@ async fn duties_are_read_from_the_blocks_of_a_chain() {
         assert_eq!(record.completed(DutyKind::Attester), votes, "slot {slot}");
         let proposed = Fraction { part: u64::from(outcome.proposal.is_some()), whole: 1 };
         assert_eq!(record.completed(DutyKind::Proposer), proposed, "slot {slot}");
-        assert!(record.block.is_none_or(|block| block.fees_right));
+        assert!(record.block.is_none_or(|block| block.fees_right), "slot {slot}");
         let bits = record.sync_bits.map(|bits| bits.part as usize);
         assert_eq!(bits, outcome.sync_positions_included, "slot {slot}");
         assert!(record.sync_bits.is_none_or(|bits| bits.whole == 32 && bits.part < 32));
