@@ -11,8 +11,8 @@ const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(12);
 /// The first probe interval lasts as long as this many responses, so that hedges add little load to a stalled endpoint.
 const RESPONSES_PER_PROBE_INTERVAL: u32 = 30;
 
-/// The number of probe intervals that do not double after an endpoint has lost a request. Silence then more likely means further losses
-/// than a stall.
+/// The number of probe intervals that do not double after an endpoint has lost requests repeatedly. Silence then more likely means further
+/// losses than a stall.
 const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
 /// How long a lost request is remembered. A signer with a single validator gets one request per epoch.
@@ -30,7 +30,7 @@ pub(crate) struct Queue {
     /// How many more probe intervals pass before they start doubling again.
     steady_intervals: u32,
     /// When a request was last found to be lost.
-    lost_at: Duration,
+    lost_at: Option<Duration>,
     /// The earliest time for the next retry. While requests of this kind are failing, they are retried one at a time.
     pub(crate) next_try_at: Option<Duration>,
 }
@@ -48,13 +48,18 @@ impl Queue {
 
     /// Notes that a hedge got the response while the original request was still pending.
     pub(crate) fn note_lost_request(&mut self, now: Duration) {
-        self.steady_intervals = STEADY_INTERVALS_AFTER_LOSS;
-        self.lost_at = now;
+        // A single loss is ordinary, such as a connection that a router has dropped.
+        self.steady_intervals = if self.remembers_loss(now) { STEADY_INTERVALS_AFTER_LOSS } else { 0 };
+        self.lost_at = Some(now);
+    }
+
+    fn remembers_loss(&self, now: Duration) -> bool {
+        self.lost_at.is_some_and(|lost_at| now < lost_at + LOSS_MEMORY)
     }
 
     /// Whether silence more likely means a lost request than a slow endpoint.
     pub(crate) fn is_losing_requests(&self, now: Duration) -> bool {
-        self.steady_intervals > 0 && now < self.lost_at + LOSS_MEMORY
+        self.steady_intervals > 0 && self.remembers_loss(now)
     }
 
     pub(crate) fn note_hedge(&mut self, now: Duration) {

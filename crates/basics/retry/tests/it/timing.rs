@@ -97,28 +97,37 @@ fn a_silent_endpoint_is_probed_at_growing_intervals_that_depend_on_its_latency()
     }
 }
 
-#[test]
-fn after_a_lost_request_the_probes_keep_their_interval_for_a_while() {
+/// A quick endpoint that has lost a request at each of these times.
+fn with_losses(times: &[u64]) -> EndpointState {
     let mut endpoint = with_latency(10);
-    let lost = begin(&mut endpoint, 100);
-    assert_eq!(endpoint.next_hedge(lost, ms(600)), Next::Send);
-    respond(&mut endpoint, lost, Try::Hedge, 610);
-
-    let id = begin(&mut endpoint, 1_000);
-    let steady = (1_500..=10_500).step_by(1_000);
-    assert_eq!(hedge_times(&mut endpoint, id, 1_000), Vec::from_iter(steady.chain([12_500])));
+    for &time in times {
+        let lost = begin(&mut endpoint, time);
+        assert_eq!(endpoint.next_hedge(lost, ms(time + 500)), Next::Send);
+        respond(&mut endpoint, lost, Try::Hedge, time + 510);
+    }
+    endpoint
 }
 
 #[test]
-fn a_lost_request_is_forgotten_after_two_epochs() {
-    for (start, expected) in [(780_000, 11), (801_000, 4)] {
-        let mut endpoint = with_latency(10);
-        let lost = begin(&mut endpoint, 100);
-        assert_eq!(endpoint.next_hedge(lost, ms(600)), Next::Send);
-        respond(&mut endpoint, lost, Try::Hedge, 610);
+fn after_two_lost_requests_the_probes_keep_their_interval_for_a_while() {
+    let mut endpoint = with_losses(&[100, 1_000]);
+    let id = begin(&mut endpoint, 2_000);
+    let steady = (2_500..=11_500).step_by(1_000);
+    assert_eq!(hedge_times(&mut endpoint, id, 2_000), Vec::from_iter(steady.chain([13_500])));
+}
 
+#[test]
+fn only_repeated_losses_within_two_epochs_make_hedges_frequent() {
+    for (losses, start, expected) in [
+        (&[100][..], 2_000, 4),
+        (&[100, 1_000], 780_000, 11),
+        (&[100, 1_000], 802_000, 4),
+        (&[100, 780_000], 782_000, 11),
+        (&[100, 1_000, 802_000], 804_000, 4),
+    ] {
+        let mut endpoint = with_losses(losses);
         let id = begin(&mut endpoint, start);
-        assert_eq!(hedge_times(&mut endpoint, id, start).len(), expected, "{start}");
+        assert_eq!(hedge_times(&mut endpoint, id, start).len(), expected, "{losses:?} {start}");
     }
 }
 
