@@ -232,6 +232,11 @@ impl Problem {
         if let Problem::Status { retry_after, .. } = self { *retry_after } else { None }
     }
 
+    /// Whether the endpoint asks for fewer requests.
+    pub(crate) fn is_rate_limit(&self) -> bool {
+        matches!(self, Problem::Status { code: 429, .. }) || self.retry_after().is_some()
+    }
+
     /// Whether the endpoint follows a different chain from the cluster.
     pub(crate) fn is_other_chain(&self) -> bool {
         matches!(self, Problem::WrongNetwork { .. } | Problem::OtherChain(_))

@@ -81,10 +81,14 @@ pub(crate) enum PlainerForm {
     FullBlock(String),
 }
 
+/// A rate limit usually covers all routes, so another request would only add load. But a gateway may limit just one route, so the fallback
+/// form is tried once for this many rate-limited requests in a row.
+const RATE_LIMITS_PER_FALLBACK: u32 = 3;
+
 impl PlainerForm {
     /// Whether retrying in the request's other form may avoid this problem. `was_plainer` is true if the fallback form was the one that
-    /// failed.
-    pub(crate) fn may_avoid(&self, problem: &Problem, was_plainer: bool) -> bool {
+    /// failed. `rate_limits` counts the rate-limited requests in a row, including this one.
+    pub(crate) fn may_avoid(&self, problem: &Problem, was_plainer: bool, rate_limits: u32) -> bool {
         match self {
             // A missing full block means an empty slot. Retrying would hide that behind the blinded route's rejection.
             PlainerForm::FullBlock(_) if was_plainer => false,
@@ -92,12 +96,13 @@ impl PlainerForm {
             PlainerForm::JsonResponse => {
                 matches!(problem, Problem::Malformed(_) | Problem::Status { code: 406 | 415, .. })
             }
-            PlainerForm::FullBlock(_) => match problem {
-                Problem::Status { code, retry_after, .. } => *code != 429 && retry_after.is_none(),
-                problem => {
-                    matches!(problem, Problem::Malformed(_) | Problem::Broke(_) | Problem::TimedOut(_))
-                }
-            },
+            PlainerForm::FullBlock(_) if problem.is_rate_limit() => {
+                rate_limits.is_multiple_of(RATE_LIMITS_PER_FALLBACK)
+            }
+            PlainerForm::FullBlock(_) => matches!(
+                problem,
+                Problem::Status { .. } | Problem::Malformed(_) | Problem::Broke(_) | Problem::TimedOut(_)
+            ),
         }
     }
 

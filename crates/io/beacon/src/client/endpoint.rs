@@ -42,6 +42,8 @@ pub(crate) struct Endpoint {
     pub(super) gloas_routes: GloasRoutes,
     /// The kinds of request that last worked in their fallback form, with the time at which each one switched to it.
     plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,
+    /// For each kind of request, how often in a row its usual form was rate limited.
+    rate_limits: Mutex<BTreeMap<&'static str, u32>>,
 }
 
 impl Endpoint {
@@ -93,6 +95,7 @@ impl Endpoint {
             retrier: Default::default(),
             gloas_routes: GloasRoutes::default(),
             plainer_forms: Mutex::default(),
+            rate_limits: Mutex::default(),
         })
     }
 
@@ -136,6 +139,14 @@ impl Endpoint {
         } else {
             plainer_forms.remove(request);
         }
+    }
+
+    /// Records whether this kind of request was rate limited, and returns how often in a row that has now happened.
+    pub(crate) fn count_rate_limits(&self, request: &'static str, is_limited: bool) -> u32 {
+        let mut rate_limits = self.rate_limits.lock();
+        let count = rate_limits.entry(request).or_default();
+        *count = if is_limited { count.wrapping_add(1) } else { 0 };
+        *count
     }
 
     /// Waits for the first DNS lookup of the endpoint's host. Does nothing if a proxy is in use, because the proxy resolves names itself.

@@ -56,10 +56,15 @@ impl Client {
         let plainer = form.of(call);
         let took_plainer = endpoint.takes_plainer_form(call.name, form.preferred_for());
         let (first, second) = if took_plainer { (&plainer, call) } else { (call, &plainer) };
-        match self.request_with_retries(endpoint, first).await.and_then(|response| read(&response)) {
-            Err(problem) if form.may_avoid(&problem, took_plainer) => {}
+
+        let result = self.request_with_retries(endpoint, first).await.and_then(|response| read(&response));
+        let rate_limits =
+            endpoint.count_rate_limits(call.name, result.as_ref().is_err_and(Problem::is_rate_limit));
+        match result {
+            Err(problem) if form.may_avoid(&problem, took_plainer, rate_limits) => {}
             result => return result,
         }
+
         let value = read(&self.request_with_retries(endpoint, second).await?)?;
         endpoint.note_form(call.name, !took_plainer);
         Ok(value)

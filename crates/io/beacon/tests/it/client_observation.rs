@@ -67,6 +67,27 @@ async fn a_beacon_node_that_refuses_blinded_blocks_is_queried_for_full_ones() {
 }
 
 #[tokio::test]
+async fn the_full_block_is_tried_after_every_third_rate_limit_in_a_row() {
+    for status in [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE] {
+        let limited =
+            |path| Router::new().route(&format!("{path}/{{id}}"), get((status, [("retry-after", "1")])));
+        for (full_route, expected) in [
+            (blocks(FULL, "execution_payload"), &[BLINDED, BLINDED, BLINDED, FULL, FULL, FULL, FULL][..]),
+            (limited(FULL), &[BLINDED, BLINDED, BLINDED, FULL, BLINDED, BLINDED, BLINDED, FULL]),
+        ] {
+            let node = Node::start(limited(BLINDED).merge(full_route)).await;
+            let client = client([node.url()]);
+            for _ in 0..6 {
+                _ = client.contents_if_shown(Slot(5)).await;
+            }
+
+            let expected = Vec::from_iter(expected.iter().map(|path| format!("GET {path}/5")));
+            assert_eq!(node.request_lines(), expected, "{status}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn earnings_reuse_the_bits_of_a_block_but_not_for_another_block_of_its_slot() {
     // A block's state root equals its root.
     async fn header(Path(root): Path<Root>) -> Json<Value> {
