@@ -27,6 +27,8 @@ enum Pinging {
     Once,
     /// Pings are suspended. The last one succeeded at this time.
     Held(Instant),
+    /// Pings are suspended, but must resume now.
+    Doubted,
 }
 
 /// The state of one connection to a peer.
@@ -219,9 +221,7 @@ impl Links {
         now: Instant,
         limits: &Limits,
     ) -> Vec<(ConnectionId, Pace)> {
-        for link in &mut self.all {
-            link.last_message = arrivals.get(&link.id).copied().or(link.last_message);
-        }
+        self.note_arrivals(arrivals);
         let on_any_connection = self.all.iter().filter_map(|link| link.last_message).max();
 
         let mut changes = Vec::new();
@@ -247,6 +247,31 @@ impl Links {
             changes.push((link.id, pace));
         }
         changes
+    }
+
+    /// Records the arrivals. A peer that moves its messages off this node's connection has found that it fails in one direction, which a
+    /// proxy can hide from TCP. The earlier arrivals then prove nothing, and only pings count on all but the peer's new connection.
+    fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Instant>) {
+        let before = self.latest_receiver().filter(|link| link.is_used).map(|link| link.id);
+        for link in &mut self.all {
+            link.last_message = arrivals.get(&link.id).copied().or(link.last_message);
+        }
+
+        let after = self.latest_receiver().map(|link| link.id);
+        if before.is_none() || before == after {
+            return;
+        }
+        for link in self.all.iter_mut().filter(|link| Some(link.id) != after) {
+            link.last_message = None;
+            if let Pinging::Held(since) = link.pinging {
+                (link.last_alive, link.pinging) = (Some(since), Pinging::Doubted);
+            }
+        }
+    }
+
+    /// The connection on which the peer's latest message arrived.
+    fn latest_receiver(&self) -> Option<&Link> {
+        self.all.iter().filter(|link| link.last_message.is_some()).max_by_key(|link| link.last_message)
     }
 
     /// Returns the connections to close because they exceed the limit: those with overdue pings first, then relayed ones, then the oldest.
@@ -360,6 +385,30 @@ mod tests {
         let mut peer = connected([TCP, QUIC]);
         run(&mut peer, 2, Some(0), &[0, 1]);
         assert_eq!(run(&mut peer, 30, Some(0), &[1]).1, Some(17_500));
+    }
+
+    #[test]
+    fn messages_follow_a_peer_that_has_left_a_tcp_connection_that_only_receives() {
+        let mut peer = connected([TCP, QUIC]);
+        peer.connect(QUIC);
+        run(&mut peer, 2, Some(0), &[0, 1, 2]);
+
+        // The peer gets no more statuses, and moves to the spare that still works.
+        assert_eq!(run(&mut peer, 3, Some(0), &[1]).1, None);
+        assert_eq!(run(&mut peer, 1, Some(1), &[1]).1, Some(1_000));
+        assert_eq!(peer.wait(0, &[]), (1, None));
+    }
+
+    #[test]
+    fn messages_return_to_a_working_tcp_connection_that_the_peer_has_left() {
+        let mut peer = connected([TCP, QUIC]);
+        run(&mut peer, 10, Some(0), &[0, 1]);
+        run(&mut peer, 2, Some(1), &[0, 1]);
+
+        for talking in [0, 1, 0, 1] {
+            assert_eq!(run(&mut peer, 1, Some(talking), &[0, 1]).1, None);
+            assert_eq!(peer.wait(0, &[]), (0, None));
+        }
     }
 
     #[test]
