@@ -105,6 +105,13 @@ impl Link {
         }
     }
 
+    /// Resumes suspended pings, and stops counting the messages since the last one as proof that the connection works.
+    fn doubt(&mut self) {
+        if let Pinging::Held(since) = self.pinging {
+            (self.last_alive, self.pinging) = (Some(since), Pinging::Doubted);
+        }
+    }
+
     /// Returns true if a ping response is overdue. The connection is only closed much later, because a saturated uplink looks the same.
     pub(super) fn is_late(&self, now: Instant, limits: &Limits) -> bool {
         self.last_alive
@@ -222,7 +229,19 @@ impl Links {
         limits: &Limits,
     ) -> Vec<(ConnectionId, Pace)> {
         self.note_arrivals(arrivals);
-        let on_any_connection = self.all.iter().filter_map(|link| link.last_message).max();
+        let is_recent = |at: &Instant| now <= *at + limits.ping_interval * 3 / 2;
+
+        // Whatever blocks the way out on a used connection may block the spares too, while the peer's messages still arrive.
+        let is_sending_in_doubt = self.all.iter().any(|link| {
+            let is_pinged = link.is_used && link.pinging == Pinging::Continuously;
+            is_pinged && link.last_alive.is_some_and(|at| !is_recent(&at))
+        });
+        let on_any_connection = if is_sending_in_doubt {
+            self.all.iter_mut().filter(|link| !link.is_used).for_each(Link::doubt);
+            None
+        } else {
+            self.all.iter().filter_map(|link| link.last_message).max()
+        };
 
         let mut changes = Vec::new();
         for link in self.all.iter_mut().filter(|link| link.last_alive.is_some()) {
@@ -232,7 +251,7 @@ impl Links {
                 (true, Route::Direct(Transport::Tcp)) => link.last_message,
                 (true, _) => None,
             };
-            let evidence = evidence.filter(|at| now <= *at + limits.ping_interval * 3 / 2);
+            let evidence = evidence.filter(is_recent);
 
             if let Pinging::Held(_) = link.pinging {
                 link.last_alive = link.last_alive.max(evidence);
@@ -263,9 +282,7 @@ impl Links {
         }
         for link in self.all.iter_mut().filter(|link| Some(link.id) != after) {
             link.last_message = None;
-            if let Pinging::Held(since) = link.pinging {
-                (link.last_alive, link.pinging) = (Some(since), Pinging::Doubted);
-            }
+            link.doubt();
         }
     }
 
@@ -397,6 +414,16 @@ mod tests {
         assert_eq!(run(&mut peer, 3, Some(0), &[1]).1, None);
         assert_eq!(run(&mut peer, 1, Some(1), &[1]).1, Some(1_000));
         assert_eq!(peer.wait(0, &[]), (1, None));
+    }
+
+    #[test]
+    fn messages_skip_a_tcp_spare_that_only_receives() {
+        let mut peer = connected([TCP, TCP]);
+        peer.connect(QUIC);
+        run(&mut peer, 20, Some(1), &[0, 1, 2]);
+
+        assert_eq!(run(&mut peer, 5, Some(1), &[2]).1, Some(3_500));
+        assert_eq!(peer.wait(0, &[]), (2, None));
     }
 
     #[test]
