@@ -185,14 +185,22 @@ async fn entries_of_another_peers_share_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_oldest_of_too_many_connections_is_closed() {
-    let limits = Limits { connections_per_peer: 2, ..Limits::default() };
-    let (node, mut oldest) = host_and_raw_peer(limits).await;
-    let _second = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
+async fn the_oldest_spare_of_too_many_connections_is_closed() {
+    // A raw peer ignores pings. No timer may close or replace a connection in place of the limit.
+    let never = Duration::from_secs(3600);
+    let timers =
+        Limits { same_session: never, ping_timeout: never, ping_lateness: never, ..Limits::default() };
+    let (mut node, chosen) = host_and_raw_peer(Limits { connections_per_peer: 2, ..timers }).await;
+    let mut spare = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
+    wait_until(|| node.metric("p2p_peer_connection_types", "direct") == 2.0).await;
+
     let newest = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
-    oldest.wait_until_closed().await;
-    newest.send(Class::Consensus.id(), &consensus_bytes(3)).await;
-    assert_eq!(node.host.connected().len(), 1);
+    spare.wait_until_closed().await;
+
+    for (connection, slot) in [(&chosen, 3), (&newest, 4)] {
+        connection.send(Class::Consensus.id(), &consensus_bytes(slot)).await;
+        expect_consensus(&mut node, slot).await;
+    }
 }
 
 /// A machine that lost power reconnects while its old connection still looks alive.
