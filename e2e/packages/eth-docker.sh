@@ -50,7 +50,7 @@ stack() {
   # This takes the settings as `up` does, but for the network, and opens no connection.
   (cd ../node && env -i "${variables[@]}" PHALANX_CONFIG_FILE="$root/packaging/debian/phalanx.toml" \
     "$phalanx" config check >../said 2>&1) || fail "$files: $(cat ../said)"
-  if grep -i warning ../said | grep -v 'PHALANX_NETWORK .* a flag of .phalanx up'; then fail "$files: the program warns of a setting"; fi
+  if grep -i warning ../said | grep -v 'PHALANX_NETWORK has no effect on a running node'; then fail "$files: the program warns of a setting"; fi
   echo "ok  $*"
 }
 
