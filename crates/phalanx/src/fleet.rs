@@ -44,7 +44,8 @@ impl Ports {
         self.0
     }
 
-    /// Returns the set of fleet ports that contains `port`, if any.
+    /// Returns the `Ports` that include `port`, if any. A fleet assigns each of its nodes three ports (P2P, monitoring and validator API),
+    /// derived from the cluster's number.
     pub(crate) fn around(port: u16) -> Option<Ports> {
         if (21_000..24_000).contains(&port) { Ports::numbered(port % 1_000) } else { None }
     }

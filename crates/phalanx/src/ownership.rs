@@ -65,7 +65,8 @@ pub(crate) fn of_files(settings: &Settings) -> Option<String> {
     ))
 }
 
-/// Returns the user ID that owns `path`, or its nearest ancestor that is not owned by root.
+/// Returns the user ID of the owner of `path`. If root owns `path`, returns the owner of the nearest ancestor directory that root does not
+/// own.
 pub(crate) fn nearest_user(path: &Path) -> Option<u32> {
     std::path::absolute(path).ok()?.ancestors().find_map(owner).map(|owner| owner.uid())
 }

@@ -66,8 +66,9 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
-    /// Returns the file's path if the setting comes from a file in the node's directory. Earlier releases did not read these files
-    /// implicitly, so an invalid setting in them never fails a command.
+    /// Returns the file's path if the setting comes from a file in the node's directory.
+    ///
+    /// An invalid setting from such a file never fails a command, because earlier releases read these files only when told to.
     fn node_file(&self) -> Option<&Path> {
         match self {
             Origin::NodeFile(path) | Origin::LastStart(path) => Some(path),

@@ -91,7 +91,7 @@ pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Preserves this process's SIGHUP behaviour for the program that is about to replace it.
+/// Call this before `exec`. If this process survives SIGHUP, sets the signal to ignored, so that the new program survives SIGHUP too.
 pub(crate) fn hand_on() {
     if !ENDS_WITH_TERMINAL.load(Ordering::Relaxed) {
         node::process::ignore_hangups();

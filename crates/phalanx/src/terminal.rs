@@ -128,7 +128,8 @@ pub(crate) fn deadline(unix_seconds: u64) -> String {
     format!("{}, in {}", cluster::utc_time(unix_seconds), time_left(left))
 }
 
-/// Formats a remaining duration in words. Adds 1%, so that a week does not read as six days after its first second.
+/// Formats a remaining duration in words. The duration is increased by 1% first. Otherwise, one second into a week-long countdown, rounding
+/// down would already show six days.
 pub(crate) fn time_left(seconds: u64) -> String {
     cluster::words::duration(seconds.saturating_add(seconds / 100))
 }

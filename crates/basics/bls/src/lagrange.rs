@@ -13,7 +13,8 @@ use crate::native::points::{Curve, SCALAR_BITS};
 /// The measured cost of one multiplication by 1/denominator, in point additions.
 const DIVISION_COST: u32 = 200;
 
-/// The maximum number of subsets that the search for the cheapest quorum tries before it settles for the best one so far.
+/// The maximum number of share subsets to try when searching for the one that is fastest to interpolate. After that, the best subset so far
+/// is used.
 const MAX_SUBSETS: usize = 256;
 
 /// Precomputed Lagrange weights for a fixed set of shares. They interpolate the value at one x-coordinate.

@@ -3,8 +3,8 @@
 use crate::quorum::{faults, quorum};
 use crate::{PeerIndex, Round, Time, Timer};
 
-/// A slow timer's period is longer than this many normal rounds. With a three-second round trip, that leaves time for a failed first round
-/// and one more.
+/// A lower bound on the number of normal rounds between two timeouts of the slow timer, which is used on slow networks. With a three-second
+/// round trip, that leaves time for a failed first round and one more.
 const LEAST_SLOW_ROUNDS: u64 = 12;
 
 /// The configuration of one consensus instance.
@@ -18,8 +18,10 @@ pub struct Config {
     pub timer: Timer,
     /// Whether this node votes.
     pub role: Role,
-    /// Whether a round with a doubled timer ends one round length early if its leader would also lead the next round that has not expired
-    /// by then. Otherwise that leader could stall the instance forever. Nodes need not agree on this setting, because f + 1 nodes that
+    /// Whether to stop a leader from getting two turns in a row, with which it could stall the instance forever.
+    ///
+    /// A proposal doubles its round's timer, so the following rounds expire unused, and the next live round may have the same leader. If
+    /// this is set, the doubled round then ends one round length early. Nodes need not agree on this setting, because f + 1 nodes that
     /// leave a round pull the others along.
     pub shortens_repeated_turns: bool,
 }
@@ -73,8 +75,8 @@ impl Config {
         }
     }
 
-    /// Returns when `round` ends under the slow timer, which groups rounds into periods and times out only at the end of each period. A
-    /// period's length is a multiple of the peer count plus one, so each period starts with the next leader.
+    /// Returns when `round` ends under the slow timer, which groups rounds into periods and times out only at the end of each period. With
+    /// n peers, a period has k × n + 1 rounds for some integer k, so each period starts with the next leader.
     pub(crate) fn slow_deadline(&self, round: Round) -> Time {
         let period = LEAST_SLOW_ROUNDS.next_multiple_of(self.peers as u64) + 1;
         let last = round.number().checked_next_multiple_of(period).and_then(Round::new);

@@ -9,9 +9,10 @@ pub enum Input {
     Start,
     /// Sets the value that this node proposes when it leads. A later value replaces it, because values go stale while other nodes lead.
     Propose(Hash),
-    /// Sets the value for which this node sends a PREPARE in round 1 without waiting for a proposal, as soon as a [verdict](Input::Verdict)
-    /// accepts it. The instance does not request that verdict. The input has no effect once this node has sent its round 1 PREPARE, or in a
-    /// later round.
+    /// Sets a value for this node to PREPARE in round 1 without waiting for a leader's proposal.
+    ///
+    /// The PREPARE is sent as soon as a [verdict](Input::Verdict) accepts the value. The caller must supply that verdict unprompted. This
+    /// input has no effect after round 1, or once this node has sent its round 1 PREPARE.
     PrepareOwn(Hash),
     /// A peer requests to skip ahead to a later round. If the peer is this node, the instance sends the request to the others with
     /// [`Output::Skip`](crate::Output::Skip). A skip request is not binding until a quorum has made it.
@@ -43,9 +44,9 @@ pub enum Input {
     Follow(Hash),
     /// A peer has reconnected, and may have missed messages from this node.
     Connected(PeerIndex),
-    /// Turns the slow timer on or off, for networks that are too slow for the normal round length. A slow timer fires only at every k-th
-    /// deadline of the normal timer, and then ends all expired rounds at once. At those moments all nodes are in the same round, whichever
-    /// timer they use.
+    /// Turns the slow timer on or off, for networks that are too slow for the normal round length. The slow timer ignores a fixed number of
+    /// the normal timer's deadlines, fires at the next one, and ends all expired rounds at once. At that moment all nodes are in the same
+    /// round, whichever timer they use.
     SlowTimer(bool),
     /// The [deadline](crate::Instance::deadline) has passed.
     Tick,

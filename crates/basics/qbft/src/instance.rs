@@ -45,7 +45,7 @@ pub struct Instance {
     started: bool,
     /// The value that this node proposes when it leads (`inputValue` in the IBFT paper).
     input: Option<Hash>,
-    /// The value that this node prepares in round 1 without a proposal.
+    /// The value for which this node sends a PREPARE in round 1, without waiting for a leader's proposal.
     own_vote: Option<Hash>,
     /// The highest round that each peer has requested with a SKIP or a ROUND_CHANGE, indexed by peer.
     wishes: Vec<Round>,
@@ -81,7 +81,8 @@ struct Prepared {
 struct Proposal {
     round: Round,
     value: Hash,
-    /// Whether this node has acted on the proposal, by entering its round or doubling the timer, and requesting a verdict.
+    /// Whether this node has handled the proposal. Handling it means entering its round (or doubling the timer, if already in that round)
+    /// and asking the caller to validate the value.
     considered: bool,
 }
 
@@ -90,7 +91,7 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
-    /// The value was rejected, and proposing it does not extend the round's timer.
+    /// The value was rejected. In addition, a proposal of this value does not extend the round's timer, as other proposals do.
     Dismissed,
 }
 
@@ -239,8 +240,8 @@ impl Instance {
         }
     }
 
-    /// Validates and stores a message. Votes are stored without justifications, because one added by a relaying peer would make this node's
-    /// own justifications invalid.
+    /// Validates and stores a message. PREPAREs and COMMITs are stored without justifications. A relaying peer could attach a justification
+    /// to such a vote, which would invalidate any message in which this node later cites the vote.
     fn keep(&mut self, message: Message, out: &mut Vec<Output>) -> Result<(), FaultKind> {
         justification::validate(&self.config, &message)?;
         match message.kind {

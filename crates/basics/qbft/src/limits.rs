@@ -1,7 +1,7 @@
 //! Size limits of consensus messages, checked before any other work.
 //!
-//! The receiver calls [`size`] before it decodes, then [`counts`] before it verifies signatures or hashes values, and [`signed`]
-//! for each signed message. The order of the two counts is part of the protocol.
+//! The receiver calls [`size`] before it decodes, then [`counts`] before it verifies signatures or hashes values, and [`signed`] for each
+//! signed message. Justifications are counted before values, and that order is part of the protocol.
 
 use std::fmt;
 
@@ -71,7 +71,7 @@ pub enum Excess {
     Signed {
         /// The signed message's size in bytes.
         have: usize,
-        /// The maximum allowed.
+        /// The maximum size of a signed message, in bytes.
         limit: usize,
     },
     /// The message has too many justifications.
@@ -85,7 +85,7 @@ pub enum Excess {
     Values {
         /// The number of values in the message.
         have: usize,
-        /// The maximum allowed.
+        /// The maximum number of values that this message may carry.
         limit: usize,
     },
 }

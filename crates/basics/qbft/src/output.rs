@@ -15,7 +15,7 @@ pub enum Output {
     Check {
         /// The value proposed.
         value: Hash,
-        /// The round it was first proposed in.
+        /// The round in which the value was first proposed.
         round: Round,
     },
     /// The instance has decided. Emitted once, and final.

@@ -1,15 +1,17 @@
-//! Computes round deadlines with the eager double linear timer, as absolute times.
+//! Computes round deadlines as absolute times. The timer is *eager double linear*: it starts when the duty is due, a proposal doubles the
+//! round's timeout, and timeouts grow linearly with the round number.
 
 use crate::{Round, Time};
 
-/// The round timer. Round r ends at `anchor` + r × `round_ms`, or twice as long after `anchor` once a justified proposal has arrived in
-/// that round.
+/// The round timer. Round r ends at `anchor` + r × `round_ms`. Once a justified proposal arrives in round r, the round is *doubled*, and
+/// ends at `anchor` + 2r × `round_ms`.
 ///
 /// The timer is eager: it starts when the duty is due, not when this node is ready, so all nodes change rounds and leaders together.
-/// Deadlines do not accumulate: a late node passes several rounds at once, and after a doubled round r all rounds up to 2r are over.
+/// Deadlines are absolute. So a late node passes several rounds at once, and when a doubled round r ends, the rounds up to 2r have expired
+/// too.
 ///
 /// All nodes in a cluster, including Charon nodes, must use the same timer. A Byzantine leader of a round r ≡ −1 mod n can double that
-/// round, and then also leads round 2r + 1, which comes next; [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns)
+/// round, and then also leads round 2r + 1, which comes next. [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns)
 /// prevents that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timer {
@@ -17,7 +19,7 @@ pub struct Timer {
     pub anchor: Time,
     /// The length of a round in milliseconds.
     pub round_ms: u32,
-    /// Extra round time for duties that need it.
+    /// The time added to the rounds of a block proposal, because blocks are slow to fetch and send. Other duties get none.
     pub extra: Extra,
 }
 
@@ -26,9 +28,9 @@ pub struct Timer {
 pub enum Extra {
     /// No extra time. Used for every duty except block proposals.
     None,
-    /// Milliseconds added to round 1 only: Charon before v1.11.0-rc2.
+    /// Adds this many milliseconds to round 1 only, as Charon does before v1.11.0-rc2.
     FirstRound(u32),
-    /// Milliseconds added to every round: Charon since v1.11.0-rc2.
+    /// Adds this many milliseconds to every round, as Charon does from v1.11.0-rc2 on.
     EveryRound(u32),
 }
 

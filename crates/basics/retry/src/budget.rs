@@ -5,18 +5,20 @@ use std::time::Duration;
 /// The cost of one retry or hedge, in tokens. Each new request earns one token.
 const COST: u64 = 10;
 
-/// The bonus, in tokens, for a retry or hedge that gets the response. Without it, requests that fail twice behind a load balancer with a
-/// dead replica would exhaust the budget, even though retrying helps there.
+/// The extra tokens that the retry budget earns when a retry or hedged request succeeds. Behind a load balancer with a dead replica, a
+/// request may fail twice before a retry succeeds. Without this bonus, such requests would exhaust the budget.
 const FOR_SUCCESS: u64 = 3 * COST;
 
 /// The budget earns one token per interval, even when the endpoint is idle. With one validator, requests alone would take days to refill
 /// it.
 const TRICKLE: Duration = Duration::from_millis(400);
 
-/// The spending limit for requests that fail repeatedly. A permanently missing key cannot use up more than this.
+/// The maximum number of retry budget tokens that repeatedly failing requests may spend. This caps the cost of a permanent failure, such as
+/// a key that a signer does not have.
 const FOR_ANY: u64 = 20 * COST;
 
-/// The higher spending limit for a request's first retry or hedge, which is enough for most transient faults.
+/// The token limit that applies to a request's first retry or hedged copy. It is higher than `FOR_ANY`, because one retry is enough for
+/// most transient faults.
 const FOR_FIRST: u64 = 30 * COST;
 
 /// The spending limit for block requests. They have a separate account, so that a lost block does not drain the attestations' budget.
@@ -27,7 +29,7 @@ const FOR_BLOCKS: u64 = 40 * COST;
 pub enum Priority {
     /// A block, or its payload.
     Block,
-    /// Any other duty.
+    /// Any duty other than a block or its payload.
     Usual,
 }
 
@@ -35,7 +37,7 @@ pub enum Priority {
 pub(crate) struct Budget {
     spent: u64,
     spent_on_blocks: u64,
-    /// The total number of tokens earned through elapsed time.
+    /// The total number of retry tokens credited so far for elapsed time, at one per `TRICKLE` interval.
     trickled: u64,
 }
 
@@ -63,8 +65,8 @@ impl Budget {
         true
     }
 
-    /// Refunds the retries of a request that finally succeeded, plus a bonus. An endpoint that has recovered thus soon gets all waiting
-    /// requests.
+    /// Returns the tokens spent on `retries` to the budget, plus `FOR_SUCCESS` extra tokens, after the request has finally succeeded. So
+    /// once an endpoint recovers, all waiting requests can soon be retried.
     pub(crate) fn refund(&mut self, priority: Priority, retries: u32) {
         if retries == 0 {
             return;

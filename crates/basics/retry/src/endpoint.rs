@@ -10,14 +10,16 @@ use crate::queue::Queue;
 /// The polling interval for a request whose retry or hedge depends on the outcome of other requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How many hedges of a block request are sent on a timer, without evidence that it was lost. For a signer, the last one goes out when the
-/// attestations are due.
+/// How many hedged copies of a block request are sent on a timer, without evidence that the request was lost. If the endpoint is a signer,
+/// the last copy is sent when the slot's attestations are due.
 const TIMED_HEDGES: u32 = 5;
 
-/// How many hedges are spaced out in case a silent endpoint is only slow. After that, a response is too late to be worth waiting for.
+/// How many hedged copies of a request are sent at growing intervals, because an unresponsive endpoint may just be slow. After that many
+/// copies, a slow response would come too late to be worth waiting for.
 const SPARSE_HEDGES: u32 = 3;
 
-/// How long an endpoint counts as slow after a slow response. A signer with a single validator gets only one request per epoch.
+/// How long an endpoint counts as slow after a slow response. This spans two epochs, because a signer with a single validator gets only one
+/// request per epoch.
 const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
 
 /// The parameters for retrying and hedging one request.
@@ -48,7 +50,7 @@ pub enum Try {
     Hedge,
 }
 
-/// The decision on whether to send a retry or a hedge.
+/// The decision on whether to send a retry or a hedge. A hedge is a copy of a request that is still pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Send the retry or hedge now. The budget has already been charged.
@@ -61,7 +63,8 @@ pub enum Next {
     Never,
 }
 
-/// The retry state of one signer or beacon node: its open requests, its observed queues and its retry budget.
+/// The retry state of one signer or beacon node: its open requests, its retry budget, and the state of its request queues as inferred from
+/// response times.
 #[derive(Debug, Default)]
 pub struct EndpointState {
     budget: Budget,
@@ -89,8 +92,8 @@ struct Request {
 }
 
 impl Request {
-    /// When to hedge again at an endpoint that may just be slow: at 3, 9, 27… times the delay of the first hedge. Such an endpoint processes
-    /// every copy, which delays the requests that follow.
+    /// Returns when to send the next hedged copy to an endpoint that may just be slow. If the first copy was sent d after the original, the
+    /// next ones are due at 3d, 9d, 27d and so on. A slow endpoint processes every copy, so frequent copies would delay later requests.
     fn sparse_hedge_time(&self, latest: Sent) -> Duration {
         latest.at + 2 * latest.at.saturating_sub(self.main.at)
     }
@@ -133,11 +136,11 @@ impl EndpointState {
         id
     }
 
-    /// Whether to hedge a pending request now.
+    /// Decides whether to send a hedged copy of a pending request now.
     ///
-    /// While the endpoint works through earlier requests, this one is in its queue, and a hedge would only lengthen that. The latest copy
-    /// counts as lost if a later request has overtaken it, or if the responses have stopped. A block has no time for such evidence, so its
-    /// first hedges go out on a timer.
+    /// While the endpoint is still responding to earlier requests, this one is just queued, and a copy would lengthen the queue. The
+    /// request or its latest copy counts as lost if a later request got a response first, or if all responses have stopped. A block request
+    /// cannot wait for such evidence, so its first copies are sent on a timer.
     pub fn next_hedge(&mut self, id: RequestId, now: Duration) -> Next {
         let timer = self.block_timer(&self.requests[&id], now);
         let request = self.requests.get_mut(&id).expect("the request is open");
@@ -179,10 +182,10 @@ impl EndpointState {
         next
     }
 
-    /// When a block's next hedge is due. `None` for other requests, and once the timed hedges are used up.
+    /// Returns when the next hedged copy of a block request is due. `None` for other requests, and after `TIMED_HEDGES` copies.
     ///
-    /// The interval is fixed, unless the endpoint has lately needed longer than that for a response. It would then fall further behind with
-    /// each copy, and delay the attestations.
+    /// The interval between copies is fixed, unless a recent response took longer than that interval. In that case the interval grows,
+    /// because each copy would add to the endpoint's backlog and delay the attestations.
     fn block_timer(&self, request: &Request, now: Duration) -> Option<Duration> {
         let RetryPolicy { priority, hedge_after, .. } = request.policy;
         if priority != Priority::Block || request.hedges >= TIMED_HEDGES {
@@ -199,7 +202,8 @@ impl EndpointState {
         Some(latest.at + interval)
     }
 
-    /// Records that the endpoint rejected the hedge as a duplicate. It must have the main attempt, so further hedges cannot help.
+    /// Records that the endpoint rejected a hedged copy as a duplicate. This shows that the endpoint received the original request, so
+    /// further copies cannot help.
     pub fn note_rejected_hedge(&mut self, id: RequestId) {
         self.requests.get_mut(&id).expect("the request is open").is_known_to_endpoint = true;
     }
@@ -227,7 +231,8 @@ impl EndpointState {
         }
     }
 
-    /// Records a transient failure of the main attempt. `retry_after` is the delay that the endpoint requested, if any.
+    /// Records a transient failure of the request's first attempt or of a retry, as opposed to a hedged copy. `retry_after` is the delay
+    /// that the endpoint requested, if any.
     pub fn note_failure(&mut self, id: RequestId, retry_after: Option<Duration>, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();
@@ -245,7 +250,8 @@ impl EndpointState {
         queue.next_try_at.get_or_insert(now);
     }
 
-    /// Records a transient failure of the hedge. It is no longer queued at the endpoint, so another hedge may replace it after a backoff.
+    /// Records a transient failure of the request's hedged copy. The failed copy does not occupy the endpoint's queue, so another one may
+    /// be sent after a backoff.
     pub fn note_failed_hedge(&mut self, id: RequestId, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();
@@ -261,8 +267,8 @@ impl EndpointState {
 
     /// Decides whether to retry a failed request now.
     ///
-    /// While all requests of a kind are failing, one retry per interval reveals as much as many would. This lets the budget outlast an
-    /// endpoint's restart.
+    /// While all requests of a kind are failing, only one of them is retried per interval, which is enough to detect a recovery. This makes
+    /// the retry budget last while an endpoint restarts.
     pub fn next_try(&mut self, id: RequestId, now: Duration) -> Next {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();

@@ -8,11 +8,12 @@ use std::time::Duration;
 const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(12);
 
-/// The first probe interval lasts as long as this many responses, so that hedges add little load to a stalled endpoint.
+/// The first interval between hedged requests to an unresponsive endpoint, as a multiple of the endpoint's response time. It is long, so
+/// that hedging adds little load to a stalled endpoint.
 const RESPONSES_PER_PROBE_INTERVAL: u32 = 30;
 
-/// The number of probe intervals that do not double after an endpoint has lost requests repeatedly. Silence then more likely means further
-/// losses than a stall.
+/// How many intervals between hedged requests stay constant, instead of doubling, after an endpoint has repeatedly lost requests. At such
+/// an endpoint, a missing response more likely means another lost request than a stall.
 const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
 /// How long a lost request is remembered. A signer with a single validator gets one request per epoch.
@@ -23,11 +24,12 @@ pub(crate) struct Queue {
     pub(crate) last_response_at: Duration,
     /// The longest wait between responses since the queue was last empty.
     pub(crate) longest_gap: Duration,
-    /// The earliest time for the next hedge while the endpoint is silent.
+    /// The earliest time at which another hedged copy of a pending request may be sent while the endpoint is not responding.
     pub(crate) next_hedge_at: Duration,
-    /// The delay between the next hedge and the one after it. `None` until a response has shown how fast the endpoint is.
+    /// The interval between hedged copies of pending requests, applied after the next copy is sent. `None` until a response has shown how
+    /// fast the endpoint is.
     probe_interval: Option<Duration>,
-    /// How many more probe intervals pass before they start doubling again.
+    /// How many more hedged requests are sent at a constant `probe_interval`. After that, each one doubles the interval.
     steady_intervals: u32,
     /// When a request was last found to be lost.
     lost_at: Option<Duration>,
@@ -57,7 +59,8 @@ impl Queue {
         self.lost_at.is_some_and(|lost_at| now < lost_at + LOSS_MEMORY)
     }
 
-    /// Whether silence more likely means a lost request than a slow endpoint.
+    /// Whether the endpoint has recently lost several requests, so that a missing response more likely means another loss than a slow
+    /// endpoint.
     pub(crate) fn is_losing_requests(&self, now: Duration) -> bool {
         self.steady_intervals > 0 && self.remembers_loss(now)
     }

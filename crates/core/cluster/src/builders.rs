@@ -67,7 +67,7 @@ pub enum InvalidBuilder {
          must not contain a username, password or query"
     )]
     Url,
-    /// The data is empty or too long.
+    /// The builder's `data`, which the proposer signs in its bid requests, is empty or too long.
     #[error("a builder's signing data must be 1 to {DATA_MAX} bytes long")]
     Data,
     /// The builder has too many keys, or a key that is not a valid curve point.
@@ -82,7 +82,8 @@ pub enum InvalidBuilder {
 }
 
 impl Builder {
-    /// The builder's name in messages: its data if that looks like a host name, and otherwise that data in hexadecimal.
+    /// Returns the name under which the builder is displayed. This is the `data` field, which proposers sign in bid requests: as text if it
+    /// looks like a host name, and otherwise in hexadecimal.
     pub fn name(&self) -> String {
         let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(byte);
         if self.data.iter().all(is_plain) {
@@ -158,8 +159,8 @@ impl BuilderList {
         by_trust.into_iter().find(|builder| builder.has_signed(bid, spec, slot))
     }
 
-    /// Returns a bid's worth to the cluster, in Gwei: its value, plus its promised payment up to the amount for which the signer is
-    /// trusted.
+    /// Returns a bid's worth to the cluster, in Gwei: its value plus its promised payment. The promised payment is capped at the
+    /// `trusted_gwei` of the builder that signed the bid.
     pub fn worth_gwei(&self, bid: &BuilderBid, spec: &Spec, slot: Slot) -> u64 {
         if bid.promised_gwei == 0 {
             return bid.value_gwei;

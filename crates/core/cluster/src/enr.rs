@@ -25,7 +25,7 @@ pub struct Enr {
 }
 
 impl Enr {
-    /// Creates and signs a record with sequence number 0, which all nodes of a cluster use.
+    /// Creates and signs a record. The sequence number is 0 for every node of a cluster.
     pub fn new(key: &NodeKey, ip: Option<Ipv4Addr>, tcp: Option<u16>) -> Enr {
         let public_key = key.public_key();
         let content = content(&public_key, ip, tcp);

@@ -53,7 +53,8 @@ impl Observation {
         self.is_verified && allowed.contains(&self.head.0)
     }
 
-    /// Returns true if the pending deposit queue can affect the advice. The queue is tens of megabytes, so it is only fetched in that case.
+    /// Returns true if the chain's pending deposit queue is needed to work out which deposits the lock's validators still need. The queue
+    /// is tens of megabytes, so it is only fetched in that case.
     pub fn needs_queue(&self, lock: &Lock) -> bool {
         let is_funded = |known: &Registered| known.waiting.is_none_or(|balance| balance.activates_with(&[]));
         !lock
@@ -80,8 +81,8 @@ pub enum NodeState {
 }
 
 impl NodeState {
-    /// Returns true if the node counts towards [`has_enough_nodes`]. Code that displays the advice must list the [`NodeState::Unreported`]
-    /// nodes, so that the user can check with their operators.
+    /// Returns true if the node counts towards [`has_enough_nodes`]. [`NodeState::Unreported`] nodes count too, so code that advises the
+    /// user to deposit must list them. The user can then check with their operators.
     pub fn counts(self) -> bool {
         matches!(self, NodeState::Able | NodeState::Unreported)
     }
@@ -109,8 +110,8 @@ pub struct Advice {
     pub queued: usize,
     /// The validators with a queued deposit that the chain will drop because its signature is invalid.
     pub dropped: Vec<GroupKey>,
-    /// Withdrawal credentials that differ from the lock's, by validator. Only tolerated for validators that need no payment and have no
-    /// deposit in the lock.
+    /// The on-chain withdrawal credentials that differ from the lock's, by validator. A mismatch is tolerated only if the validator needs
+    /// no further deposit and the lock has no deposit data for it.
     pub other_credentials: BTreeMap<GroupKey, Hash32>,
 }
 
@@ -149,8 +150,8 @@ pub enum Blocker {
     TooFewNodes,
     /// The lock's deposit amounts cannot activate a validator.
     Amounts(Error),
-    /// The chain and the nodes allow the payments in this advice, but the lock is missing a valid deposit or a withdrawal address for an
-    /// unpaid validator. The advice contains no deposits.
+    /// The lock is missing valid deposit data or a withdrawal address for a validator that awaits its deposit. Neither the chain nor the
+    /// nodes would block the deposits. The enclosed advice says what needs funding, but its `deposits` list is empty.
     NoDeposit(Box<Advice>),
 }
 

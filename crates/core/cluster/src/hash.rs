@@ -50,7 +50,7 @@ pub struct HashWalker {
     chunks: Vec<Chunk>,
 }
 
-/// The start of a container or list.
+/// The position in a `HashWalker` at which an SSZ container or list starts. Pass it to `merkleize` once all fields have been appended.
 #[derive(Clone, Copy)]
 pub struct Mark(usize);
 

@@ -138,7 +138,8 @@ impl NodePublicKey {
         NodePublicKey::recover(digest, signature) == Some(*self)
     }
 
-    /// The public key of [`NodeKey::visitor`].
+    /// Derives the public key of [`NodeKey::visitor`], the second identity key with which a node connects to nodes that may be running a
+    /// different lock.
     pub fn visitor(&self) -> NodePublicKey {
         NodePublicKey(self.0.add_exp_tweak(&self.visitor_tweak()).expect(NO_OPPOSITE))
     }

@@ -25,8 +25,8 @@ pub enum Signed {
     },
     /// A block.
     Block(Arc<Proposal>),
-    /// A block root that a peer sent without the block. This variant is never signed. To publish, the node gets the full block from the
-    /// consensus decision.
+    /// A block root that came with a peer's partial signature, without the block itself. This node never signs this variant. To publish the
+    /// block, the node takes it from the consensus decision.
     BlockRoot {
         /// The block's slot. The slot only selects the fork of the signing domain, so the signature does not prove the slot.
         slot: Slot,
@@ -69,7 +69,7 @@ pub enum Signed {
     Contribution(Arc<ContributionAndProof>),
     /// A voluntary exit.
     Exit(VoluntaryExit),
-    /// The payload that the proposer of the slot built itself. The slot is not covered by the signature.
+    /// An execution payload that the proposer built itself. The signature covers `root`, but not `slot`.
     Payload {
         /// The slot of the payload's block.
         slot: Slot,

@@ -16,7 +16,7 @@ pub enum FormatVersion {
     V1_1,
     /// Writes bytes as hex, no longer as base64.
     V1_2,
-    /// Hashes by SSZ's rules; wallets' signatures can be checked.
+    /// Computes hashes according to the SSZ rules, and allows wallet signatures to be verified.
     V1_3,
     /// Adds the creator.
     V1_4,

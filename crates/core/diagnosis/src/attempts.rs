@@ -20,11 +20,12 @@ use crate::history::Stall;
 /// The maximum number of attempts that are kept. A ten-node cluster with all its components has fewer than 200.
 const MOST_ATTEMPTS: usize = 1_024;
 
-/// The component that made an attempt. Components are identified by name, because their positions change with the settings.
+/// A part of the system whose successes and failures are recorded, such as a beacon node or a signer. Components are identified by name,
+/// because their positions in the configuration can change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Component {
-    /// All nodes together.
+    /// The cluster as a whole, rather than any one node.
     Cluster,
     /// One of this node's beacon nodes.
     BeaconNode(String),
@@ -50,9 +51,9 @@ pub enum Work {
     Publishing(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
     /// Signing the named kind of Gloas message.
     Message(String),
-    /// Bidding for a block.
+    /// Requesting builders' bids for a block.
     Bids,
-    /// Paying a block's fees.
+    /// Delivering a proposed block's fees in full to the validator's fee recipient.
     Fees,
 }
 
@@ -69,13 +70,13 @@ pub enum Fault {
         /// The HTTP status, or `None` if the beacon node did not respond.
         status: Option<u16>,
     },
-    /// The component's signature was due, but never arrived.
+    /// A signer, validator client or peer should have supplied a signature, but never did.
     Unsigned,
     /// A block was built without the builders' bids.
     Bids(LostBids),
     /// A block did not pay its fees in full.
     Fees(FeeLoss),
-    /// A real duty showed that the component is not ready for Gloas.
+    /// An actual duty, as opposed to a readiness test, showed that the component is not ready for Gloas.
     Gloas(Vec<Gap>),
 }
 
@@ -93,7 +94,7 @@ pub enum Miss {
     Late(i64),
     /// Too few nodes were connected during the duty's slot.
     TooFewNodes,
-    /// This node never saw the duty. Only the reward accounts show the loss.
+    /// This node never saw the duty. The miss is known only from the node's record of on-chain rewards.
     Unseen,
 }
 
@@ -117,7 +118,7 @@ pub enum BuildFault {
 pub enum LostBids {
     /// Too few nodes signed the bid requests for the named builders.
     Unsigned(Vec<String>),
-    /// The beacon node returned a usable block only when the request listed no builders.
+    /// The beacon node returned a usable block only when the request listed no builders, so the block was built without their bids.
     Spoiled,
 }
 
@@ -129,7 +130,7 @@ pub enum FeeLoss {
     Diverted,
     /// The block paid much less than a locally built one would have.
     Underpaid,
-    /// The block has no transactions, or the chain continued without its payload.
+    /// The block earned no fees: it has no transactions, or the chain continued without its payload.
     Missing,
     /// The named builder paid less than it promised.
     BrokenPromise(String),
@@ -138,7 +139,7 @@ pub enum FeeLoss {
 /// A component's latest attempt at one kind of work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// The component that made the attempt.
+    /// The component that attempted `work`, such as a beacon node or a signer.
     #[serde(rename = "party")]
     pub component: Component,
     /// What was attempted.
@@ -236,7 +237,8 @@ impl Attempts {
         }
     }
 
-    /// Returns the latest slot for which a missing signature of this node has been dismissed. Peers then dismiss that failure too.
+    /// Returns the latest slot in which this node's signer or validator client failed to sign, among the failures that have since been
+    /// dismissed. The slot is reported to peers, which then clear their own record of that failure.
     pub fn repaired_slot(&self) -> Option<Slot> {
         self.0
             .iter()

@@ -108,8 +108,8 @@ impl Banner {
         Banner { headline, problems }
     }
 
-    /// Builds the banner for a node that runs 0.5.0 or earlier. Those releases report no causes or tasks, and the first reports only
-    /// whether it is ready.
+    /// Builds the banner for a node that runs 0.5.0 or earlier. Those releases report no causes or tasks, and 0.1.0 reports only whether
+    /// the node is ready.
     fn of_release_without_findings(status: &NodeStatus) -> Banner {
         let NodeStatus { verdict, ready, .. } = status;
         let entry = |severity, text: &str| Problem { severity, cause: text.to_owned(), ..Problem::default() };

@@ -145,8 +145,10 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
     lines
 }
 
-/// Returns the layer in which the two-client rule could not be met if the client in `risk` failed. `None` if there is no such layer, or if
-/// no node has the rule enabled.
+/// Returns the layer (consensus or execution) that would have fewer than two different clients left if the client in `risk` failed.
+///
+/// The two-client rule requires two different clients in each layer to agree on the checkpoints. Returns `None` if no node has that rule
+/// enabled, or if both layers would keep two clients.
 fn layer_without_second_client(risk: &ClientRisk, reports: &[Option<BeaconReport>]) -> Option<Layer> {
     let all = reports.iter().flatten().flat_map(|report| &report.endpoints).map(|endpoint| endpoint.clients);
     let spared = all.filter(|clients| clients.of(risk.layer) != Some(risk.client));

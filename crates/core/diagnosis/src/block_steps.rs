@@ -1,5 +1,5 @@
-//! The timeline of one block proposal on this node. It is stored with the reward accounts, so that a missed block can be explained without
-//! a recording.
+//! The timeline of one block proposal on this node. It is stored with the validators' reward history, so that a missed block can be
+//! explained without a duty trace.
 
 use duty::{Duty, DutyKind, Reason};
 use eth::Slot;

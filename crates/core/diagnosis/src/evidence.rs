@@ -13,7 +13,7 @@ use crate::readiness::Readiness;
 use crate::risk::{Degradation, Risk};
 use crate::status::{NodeState, Subject, Verdict};
 
-/// Returns true if the node at `position` can sign, and has been running long enough to be sure of that.
+/// Returns true if the node at `position` can sign, and has been running long enough to have detected its own faults.
 pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool {
     let Some((node, assessed)) = facts.nodes.get(position).zip(verdict.nodes.get(position)) else {
         return true;

@@ -47,7 +47,8 @@ impl OpenExit {
     }
 }
 
-/// The open exits, by validator. The engine limits how many exits each share can sign.
+/// The voluntary exits that operators have signed but that are not on the chain yet, by validator. The size is bounded, because the engine
+/// limits how many exits each key share can sign.
 #[derive(Debug, Default)]
 pub struct Exits {
     open: BTreeMap<GroupKey, OpenExit>,

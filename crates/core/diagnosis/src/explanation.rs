@@ -111,7 +111,7 @@ pub fn keystores_locked() -> Advice {
     )
 }
 
-/// Explains which slashed validators triggered the brake, and how to release it.
+/// Explains which slashed validators made this node stop signing for all validators (the slashing brake), and how to resume signing.
 pub fn brake(validators: &[ValidatorIndex]) -> Advice {
     let named: Vec<String> = validators.iter().take(NAMED).map(ToString::to_string).collect();
     let (who, argument) = match validators.len() {

@@ -39,7 +39,7 @@ pub enum ProposerConfigState {
     /// It matches the cluster's settings, or is not in use.
     #[default]
     Fine,
-    /// Phalanx has changed it recently, so the client needs a restart.
+    /// Phalanx recently changed the file, so the validator client needs a restart.
     Rewritten,
     /// It differs from the cluster's settings, or cannot be read or written.
     Problem {
@@ -78,7 +78,7 @@ pub struct Facts {
     pub shares: SharesFacts,
     /// The risks that are currently active.
     pub risks: BTreeSet<Risk>,
-    /// The risks and degradations that a successful attempt has ruled out at some point since startup.
+    /// The risks and beacon node degradations that were checked and found absent at least once since startup.
     pub ruled_out: Vec<Subject>,
     /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
@@ -146,11 +146,11 @@ pub struct Facts {
 
     /// The results of finished attestation duties in recent epochs, one per slot, latest first.
     pub attestations: Vec<Tally>,
-    /// True if attestations were missed so recently that the reward accounts may not show the recovery yet.
+    /// True if attestations were missed so recently that the reward history, which lags by a few epochs, may not show a recovery yet.
     pub has_missed_lately: bool,
     /// The results of finished block proposals in recent epochs, latest first.
     pub blocks: Vec<Tally>,
-    /// The results of all other finished duties in recent epochs, by kind, latest first.
+    /// The results of finished duties other than attestations and block proposals in recent epochs, by kind, latest first.
     pub other_duties: BTreeMap<DutyKind, Vec<Tally>>,
     /// The assessment of recent attestation rewards, from the reward accounts.
     pub earning: Earning,
@@ -217,8 +217,8 @@ pub enum Blocker {
     Brake(Vec<ValidatorIndex>),
     /// The rollback check has not yet confirmed the node's ledger.
     RollbackCheck(StartCheck),
-    /// The node was restored from a backup. Lists the peers that have not confirmed its key shares, if the operator must confirm in their
-    /// place.
+    /// The node was restored from a backup, and its key shares may be outdated. `Some` means that the operator must confirm manually that
+    /// the shares are current, and lists the peers that have not confirmed this.
     RestoredShares(Option<Vec<(PeerIndex, PeerLock)>>),
     /// Maps each signer's name to the validators that it is failing to sign for.
     Unsigned(BTreeMap<String, Vec<GroupKey>>),
@@ -249,7 +249,7 @@ pub enum Wait {
     Ledger(Option<u64>),
     /// The doppelganger check for validators whose existing keys were split.
     OtherClient,
-    /// The doppelganger check of a node that was restored from a backup.
+    /// The node was restored from a backup, and is waiting for its doppelganger check to end.
     RestoredShares,
     /// A restored node is fetching its new key shares from a peer that stores them for it.
     NewShares,
@@ -282,16 +282,16 @@ pub struct NodeFacts {
     pub is_connected: bool,
     /// True if the node has stopped responding to pings.
     pub is_silent: bool,
-    /// True if the peer's lock differs from this node's, and no lock switch explains that. A peer with different key shares is not
-    /// connected either.
+    /// True if the peer's cluster lock differs from this node's, and a switch to a new lock does not explain the difference. If the peer's
+    /// key shares differ too, `is_connected` is false.
     pub has_other_lock: bool,
     /// The number of nodes that the peer reports it can reach only through this node.
     pub reached_through_me: usize,
     /// True if the peer has reported that it cannot perform its duties. For the local node: true if its signers cannot sign for every
     /// validator.
     pub says_unable: bool,
-    /// True if the peer has reported that it cannot sign yet. For the local node: true if it is ready, but has yet to prove that it can
-    /// sign.
+    /// True if the peer has reported that it cannot sign yet. For the local node: true if it reports ready, but is still in a startup wait
+    /// or has not yet produced a signature to show that signing works.
     pub is_waiting: bool,
     /// True if the node started so recently that it may not have detected its own faults.
     pub is_too_new_to_assess: bool,
@@ -305,7 +305,8 @@ pub struct NodeFacts {
     pub has_other_builders: bool,
     /// True if the node has `builder-api` off, and too few nodes have it on to sign builder blocks.
     pub blocks_builders: bool,
-    /// True if the node has the two-client rule enabled, but the cluster has no second client.
+    /// True if the node requires two different clients per layer to agree on checkpoints (the two-client rule), but the cluster has no
+    /// second client.
     pub lacks_second_client: bool,
     /// True if the peer reports that it runs Charon.
     pub runs_charon: bool,
@@ -315,7 +316,8 @@ pub struct NodeFacts {
     pub lacks_gloas: bool,
     /// The condition of the node's healthiest beacon node, if it has reported one.
     pub beacon_node: Option<Condition>,
-    /// Whether the node signed, for each slot in which some node attested while it was connected to this node. Latest first.
+    /// Whether the node signed attestations, per slot, latest first. Covers only the slots in which any node attested and the node
+    /// described here was connected to the local node.
     pub signed: Vec<(Slot, bool)>,
 }
 
@@ -328,7 +330,7 @@ pub struct Tally {
     pub succeeded: usize,
     /// The number of signatures that were due.
     pub expected: usize,
-    /// One reason why signatures were missed, once the engine has reported any.
+    /// One of the reasons why signatures were missed. `None` if the engine has not reported any.
     pub reason: Option<Reason>,
     /// The step at which the duty stopped, if it did not finish.
     pub stall: Stall,

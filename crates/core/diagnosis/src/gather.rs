@@ -22,7 +22,8 @@ use crate::status::Outcome;
 /// For how many seconds after its start a node may still be connecting to its peers.
 const CONNECTING_S: u64 = 30;
 
-/// Within this many seconds after an outage, the peers have been polled again on whether they can perform their duties.
+/// For how many seconds after an outage the quorum counts as new. By then, the peers have been polled again on whether they can perform
+/// their duties.
 const RECOVERY_S: u64 = 12;
 
 /// How many epochs a node may have to wait after startup before it attests, including the epoch in which it started.
@@ -34,10 +35,10 @@ const SELF_CHECK_SLOTS: u64 = 6;
 /// For this many slots after a peer announces a shutdown, its absence may be a planned restart.
 const PLANNED_RESTART_SLOTS: u64 = 20;
 
-/// An attestation's reward appears in the reward accounts within this many epochs.
+/// The maximum number of epochs until an attestation's reward appears in the node's reward history.
 const ACCOUNTING_EPOCHS: u64 = 4;
 
-/// Within this many slots, the node has checked the blocks that should include an attestation.
+/// How many slots after an attestation's slot the node needs to check the blocks that should include the attestation.
 const INCLUSION_SLOTS: u64 = 5;
 
 /// A node's observations, together with the time at which they are evaluated.
@@ -257,8 +258,8 @@ impl Moment<'_> {
         }
     }
 
-    /// Returns the startup step that the node is waiting for. Also returns `None` if the wait may never end, so that the operator is shown
-    /// the cause as a problem.
+    /// Returns the startup step that the node is waiting for. Returns `None` if there is no such step, or if the wait may never end. In the
+    /// second case, the operator is shown the cause as a problem instead.
     fn wait(&self, readiness: Readiness, nodes: usize, needed: usize) -> Option<Wait> {
         let observed = self.observed;
         let is_connecting = self.own_age() == Age::Connecting;

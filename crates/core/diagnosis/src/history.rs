@@ -14,7 +14,8 @@ use crate::status::Outcome;
 /// Epochs whose duties are kept: the current one and the two before.
 const EPOCHS: u64 = 3;
 
-/// At least this many slots with attestations are always kept, because the rule for missed attestations counts duties rather than time.
+/// The minimum number of slots with attestations to keep, however old they are. The check for missed attestations looks at a fixed number
+/// of recent duties, not at a time window.
 pub(crate) const KEPT_ATTESTATIONS: usize = 4;
 
 /// The kinds of duties that are shown to the operator. The other kinds are only steps of these.
@@ -65,7 +66,8 @@ pub struct ChainValidator {
 }
 
 impl ChainValidator {
-    /// Returns true if the validator's activation epoch has started since the beacon node was queried, which happens only once per epoch.
+    /// Returns true if the validator's activation epoch has started. The stored status may not show that yet, because the beacon node is
+    /// queried only once per epoch.
     pub(crate) fn has_activated(&self, now: Epoch) -> bool {
         self.activates_in.is_some_and(|epoch| epoch <= now)
     }
@@ -94,10 +96,11 @@ pub struct Steps {
     pub slashed: usize,
     /// The number of signatures that a beacon node accepted.
     pub done: usize,
-    /// The assignments counted in `done`. This avoids double counting, since a signature may be found on the chain before this node also
-    /// publishes it.
+    /// Identifies the signatures counted in `done`, by validator and sync subcommittee. This avoids double counting, since a signature may
+    /// be found on the chain before this node also publishes it.
     pub done_assignments: BTreeSet<Assignment>,
-    /// True if the duty ended with all signatures done. `done_assignments` is then cleared, since a large cluster has many.
+    /// True if the duty has ended and a beacon node accepted every signature. `done_assignments` is then cleared to save memory, since it
+    /// has many entries in a large cluster.
     pub is_closed_whole: bool,
     /// The reasons why signatures were missed.
     pub missed: BTreeSet<Reason>,
@@ -113,13 +116,16 @@ pub struct Steps {
     pub first_key: Option<GroupKey>,
     /// The result from each beacon node from which the block was requested.
     pub builds: BTreeMap<BeaconNodeId, Build>,
-    /// The node that proposed the block first, and the node whose turn it was.
+    /// The node that first proposed the decided block in consensus, and the first available node in the leader rotation. The two differ if
+    /// a node led out of turn.
     pub lead: Option<Lead>,
-    /// The node that provably chose the block.
+    /// The consensus leader that originally chose the block. `None` if unknown, for example if this node only saw leaders that QBFT
+    /// required to re-propose the block.
     pub author: Option<PeerIndex>,
     /// Whether the ledger permitted this node to sign the block.
     pub is_permitted: bool,
-    /// True if this node was working and had a quorum of peers when the duty ended. `None` until the duty's components have been assessed.
+    /// True if this node was working and had a quorum of peers when the duty ended. `None` until the ended duty has been reviewed for
+    /// beacon node and signer failures.
     pub is_witnessed: Option<bool>,
     /// Whether the peers may have done the duty without this node noticing.
     pub is_unobserved: bool,
@@ -189,16 +195,16 @@ impl Steps {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stall {
-    /// The beacon node's data.
+    /// The duty is waiting for data from the beacon node.
     #[default]
     Fetch,
-    /// The cluster's decision.
+    /// The duty is waiting for the cluster to reach consensus.
     Consensus,
-    /// This node's partial signature.
+    /// The duty is waiting for this node's partial signature.
     OwnSignature,
-    /// The peers' partial signatures.
+    /// The duty is waiting for the peers' partial signatures.
     PeersSignatures,
-    /// A beacon node that accepts the signature.
+    /// The duty is waiting for a beacon node to accept the signed message.
     Publication,
 }
 
@@ -214,7 +220,8 @@ pub struct Inclusion {
 }
 
 impl Inclusion {
-    /// Adds the results of checking one more block: `found` signatures included, and `left_out` overdue.
+    /// Records the result of checking one more block, at slot `block`. `found` is the number of signatures newly found in that block.
+    /// `left_out` is the total number that should be on the chain by now but are not.
     pub fn add(&mut self, block: Slot, found: usize, left_out: usize) {
         self.included += found;
         if found > 0 {

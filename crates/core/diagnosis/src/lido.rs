@@ -150,7 +150,8 @@ pub struct Payout {
 pub struct WrongFees {
     keys: Vec<GroupKey>,
     rewards: Address,
-    /// Whether the fix may change the fee recipient of the whole cluster.
+    /// True if all of the cluster's validators are Lido validators. The suggested command can then change the fee recipient for the whole
+    /// cluster, instead of listing keys.
     is_whole_cluster_lido: bool,
 }
 

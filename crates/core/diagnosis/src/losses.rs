@@ -15,14 +15,15 @@ use crate::words::{Advice, seconds};
 /// The cause shown for every duty that was missed during an outage, regardless of the step at which it stopped.
 pub const TOO_FEW_NODES: &str = "Too few nodes were online.";
 
-/// Once the reward accounts cover this many epochs, they detect scattered attestation misses, and only consecutive misses count here.
+/// How many epochs of reward history are needed to detect scattered attestation misses from the rewards. Once that many are available, this
+/// module reports only consecutive misses.
 const ENOUGH_EPOCHS: usize = 32;
 
 const PENALTY: &str = "and each one loses its reward and incurs a penalty";
 const UNPAID: &str = "which costs no rewards but weakens the network";
 
-/// Defines when a kind of duty counts as being lost: it was missed in `lost` of its latest `of` slots, at least one of which is among the
-/// latest `recent`.
+/// The threshold at which misses of one kind of duty are reported. At least `lost` of the latest `of` slots with that duty must have a
+/// miss. One of those misses must be among the latest `recent` such slots.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rule {
     /// The kind of duty.

@@ -3,7 +3,8 @@
 
 use crate::words::{capitalized, listed};
 
-/// Phrases that introduce an operator's future position after a change. That position is not anybody's yet, so it gets no nickname.
+/// Phrases that precede the number that an operator will have after a cluster change. Such a number does not refer to a current operator,
+/// so no nickname is added to it.
 const BEFORE_A_FUTURE_NUMBER: [&str; 2] = ["becomes ", "joins as "];
 
 /// Expands each operator number in `text` to the operator's full name. `names` come from the status, such as `operator 2 (anna,

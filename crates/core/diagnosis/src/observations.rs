@@ -109,9 +109,9 @@ pub struct Observations {
     pub beacon_endpoints: Vec<String>,
     /// The positions of this node's beacon nodes that report zero peers.
     pub peerless_beacon_nodes: BTreeSet<usize>,
-    /// The engine's latest review of the cluster's beacon nodes.
+    /// The engine's latest summary of the cluster's beacon nodes, including their health and any chain split.
     pub beacon_overview: Option<Arc<Overview>>,
-    /// The current degradations, each with the beacon node's response.
+    /// The things that otherwise healthy beacon nodes are currently failing to do, each with the beacon node's response.
     pub(crate) degradations: BTreeMap<Degradation, String>,
     /// This node's beacon nodes whose fork schedule differs from the one that the node follows.
     pub fork_dissent: Option<ForkDissent>,
@@ -127,7 +127,7 @@ pub struct Observations {
     pub client_seen_at: Time,
     /// True if the validator API is enabled, so that a validator client may hold key shares that the node's own signers do not.
     pub has_validator_api: bool,
-    /// The node's own signers, if it has any.
+    /// The keystores and remote signers that the node signs with directly, without an external validator client. `None` if there are none.
     pub signers: Option<Arc<dyn OwnSigners>>,
     /// The number of this node's signers that have not yet made their first report of key shares.
     pub starting_signers: usize,
@@ -137,7 +137,7 @@ pub struct Observations {
     pub are_keystores_locked: bool,
     /// The progress of keystore decryption, while it is running.
     pub opened_keystores: Option<OpenedKeystores>,
-    /// Tracks which validators' permitted attestations this node's key shares have signed.
+    /// Tracks, for each validator, whether this node signed the attestations that its slashing protection allowed.
     pub signing: SigningCoverage,
     /// Whether a signer or a validator client has submitted a signature since the start, valid or not.
     pub(crate) has_submitted: bool,
@@ -152,20 +152,21 @@ pub struct Observations {
     pub is_ledger_closed: bool,
     /// True while the node is still checking whether another client signs with its validators' keys.
     pub is_checking_for_doppelgangers: bool,
-    /// The slashed validators that have triggered the brake.
+    /// The slashed validators that made this node stop signing for all validators (the slashing brake).
     pub(crate) brake: Vec<ValidatorIndex>,
     /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
     /// Each risk, with the time at which it expires.
     pub(crate) risks: BTreeMap<Risk, Time>,
-    /// The risks and degradations that a successful attempt has ruled out at some point since startup.
+    /// The risks and beacon node degradations that were checked and found absent at least once since startup.
     pub(crate) ruled_out: Vec<Subject>,
 
     /// Whether this process has started from a restored backup.
     pub is_restored: bool,
     /// True if all peers, or this node's operator, have confirmed that the restored key shares are still the cluster's current ones.
     pub are_shares_confirmed: bool,
-    /// The peers that have not confirmed the restored key shares, if this node's operator must confirm in their place.
+    /// After a restore from a backup, the peers that have not confirmed that this node's key shares are still current. `Some` only if the
+    /// operator must confirm this manually instead.
     pub unconfirming_peers: Option<Vec<(PeerIndex, PeerLock)>>,
     /// True if more than f peers show that this node's key shares have been replaced.
     pub are_shares_replaced: bool,
@@ -192,7 +193,7 @@ pub struct Observations {
 
     /// The status of each validator, in lock order. Empty until a beacon node has responded.
     pub validators: Arc<Vec<ValidatorSummary>>,
-    /// The epoch at whose start the cluster's last known upcoming sync committee membership ends.
+    /// The first epoch after the last upcoming sync committee period that is known to include one of the cluster's validators.
     pub sync_membership_end: Option<Epoch>,
     /// The exits that operators have signed.
     pub exits: Exits,
@@ -202,9 +203,9 @@ pub struct Observations {
     pub attempts: Attempts,
     /// The latest slot whose attestations were missed, or may have been.
     pub(crate) latest_missed_attestation: Option<eth::Slot>,
-    /// The assessment of recent attestation rewards, from the reward accounts.
+    /// The assessment of recent attestation rewards, from the node's record of on-chain rewards.
     pub earning: Earning,
-    /// The latest block proposal in the reward accounts.
+    /// The latest block proposal in the node's record of on-chain rewards.
     pub latest_booked_block: Option<BookedBlock>,
     /// The latest payment that a still-trusted builder promised and failed to make, however long ago.
     pub broken_trust: Option<BrokenTrust>,
@@ -243,7 +244,8 @@ impl Observations {
         self.history.count_change();
     }
 
-    /// Starts or renews a degradation with the beacon node's response, or clears it if `response` is `None`.
+    /// Records that an otherwise healthy beacon node is failing at the task that `degradation` names. `response` is what the beacon node
+    /// returned. Pass `None` to clear the degradation.
     pub fn note_degradation(&mut self, degradation: Degradation, response: Option<String>) {
         match response {
             Some(response) => _ = self.degradations.insert(degradation, response),

@@ -120,8 +120,8 @@ impl Probes {
     }
 }
 
-/// Marks redundant Gloas findings as symptoms. The probes and the running node report the same readiness gaps, and the summary only counts
-/// them.
+/// Sets `is_symptom` on redundant Gloas findings, so that each readiness gap is shown once. The probes and the running node report the same
+/// gaps. The summary finding is redundant too if any gap is listed, because it only gives their number.
 fn mark_gloas_duplicates(findings: &mut [Finding]) {
     let (summaries, gaps): (Vec<_>, Vec<_>) =
         findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);

@@ -36,7 +36,8 @@ pub enum Readiness {
     ClockWrong = 15,
     /// The node is ready, but this release cannot sign the blocks of a scheduled fork.
     ForkAhead = 16,
-    /// The keys were split, and the node is still checking whether another client signs with them.
+    /// Existing validator keys were split into shares for this cluster, and the node is still checking whether another client signs with
+    /// the original keys.
     DoppelgangerCheck = 17,
     /// The operator has joined a running cluster, and their key shares are not active yet.
     SharesPending = 18,

@@ -1,4 +1,5 @@
-//! Reviews finished duties and records how each component performed, so that the results outlive the short duty history.
+//! Reviews finished duties, and records how the beacon nodes, signers, peers and the cluster as a whole performed. These results are kept
+//! for longer than the short duty history.
 
 use duty::{Duty, DutyKind, Reason, Time};
 use eth::{Slot, Spec};
@@ -16,8 +17,8 @@ use crate::status::NodeState;
 /// A block built within this time never counts as slow, however short a test chain's slots are.
 const SLOW_BUILD_MS: i64 = 2_000;
 
-/// How many slots a duty must stay observable. The node looks for the duty in the next two blocks, and needs two more slots to detect that
-/// its beacon nodes have failed.
+/// For how many slots from a duty's slot this node must have a working view of the chain or its peers to know the duty's outcome. The node
+/// looks for the duty in the next two blocks, and needs two more slots to detect that its beacon nodes have failed.
 const OBSERVED_SLOTS: u64 = 4;
 
 const BLOCK: Work = Work::Duty(DutyKind::Proposer);
@@ -31,7 +32,8 @@ struct Review<'a> {
     spec: &'a Spec,
 }
 
-/// Updates each component's latest attempts in the observations of the node at position `me`. Called in the last third of each slot.
+/// Reviews the recent duties, and records in `observed` the latest success or failure of each beacon node, signer and peer, and of the
+/// cluster. `me` is this node's position. Called in the last third of each slot.
 pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: Time, spec: &Spec) {
     let facts = Facts::gather(identity, me, observed, now, spec);
     let mut review = Review { observed, identity, facts: &facts, nodes: Nodes::assess(&facts), now, spec };
@@ -62,8 +64,8 @@ impl Review<'_> {
         }
     }
 
-    /// Marks the recent duties that this node could not observe. A duty that it did not publish counts as missed only if it could have seen
-    /// its peers perform it.
+    /// Marks the recent duties whose outcome this node could not observe. The peers may have published a duty without this node. So a duty
+    /// counts as missed only if this node would have noticed the peers publishing it.
     fn note_unobserved_duties(&mut self) {
         let own = &self.facts.nodes[self.facts.me];
         let sees_chain = !self.facts.readiness.blames_beacon_node()
@@ -79,15 +81,16 @@ impl Review<'_> {
         }
     }
 
-    /// Remembers the latest missed attestation, because the reward accounts show the loss only after the duty has left the history.
+    /// Remembers the slot of the latest missed attestation. The on-chain rewards show the loss only later, when the duty has already been
+    /// dropped from the short duty history.
     fn note_missed_attestation(&mut self) {
         if let Some(missed) = self.facts.attestations.iter().find(|tally| is_missed(tally)) {
             self.observed.latest_missed_attestation = Some(missed.slot);
         }
     }
 
-    /// Assesses the beacon nodes and signers of each duty that has just ended. This happens only once per duty, because only the nodes'
-    /// current states are known.
+    /// Records how the beacon nodes and signers performed in each duty that has just ended. Each duty is assessed only once, because the
+    /// assessment needs the cluster nodes' states at the time of the duty, and past states are not kept.
     fn assess_components(&mut self) {
         let is_witness = self.is_able(self.facts.me) && self.nodes.has_quorum;
         let mut ended = Vec::new();
@@ -198,8 +201,8 @@ impl Review<'_> {
         has_begun && linked.is_some_and(|since| since.0 < self.spec.slot_start_ns(duty.slot))
     }
 
-    /// Records the cluster's result for each duty other than attestations. Every review records them again, because a published message may
-    /// still be left out of the chain.
+    /// Records whether the cluster completed or missed each duty other than attestations. Every review updates these results, because a
+    /// published message may still be left out of the chain.
     fn assess_cluster(&mut self) {
         for kind in KINDS.into_iter().filter(|kind| *kind != DutyKind::Attester) {
             for tally in self.facts.tallies(kind).iter().rev().filter(|tally| !tally.is_awaited) {
@@ -241,7 +244,8 @@ impl Review<'_> {
         }
     }
 
-    /// Updates the latest block's result from the reward accounts, because the chain is authoritative on whether a block was missed.
+    /// Updates the result of the latest block proposal from the node's record of on-chain rewards, because the chain is authoritative on
+    /// whether a block was missed.
     fn follow_accounts(&mut self) {
         let Some(block) = self.observed.latest_booked_block.clone() else { return };
         let attempts = &mut self.observed.attempts;
@@ -274,8 +278,8 @@ impl Review<'_> {
         });
     }
 
-    /// Dismisses the missing signatures that a peer reports as fixed. Other faults remain, so that a peer cannot hide fees that it has
-    /// kept.
+    /// Clears a peer's recorded failures to sign, up to the slot that the peer reports as fixed. A peer cannot clear other faults in this
+    /// way, or it could hide that it diverted a block's fees.
     fn follow_peers(&mut self) {
         for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
             let Some(slot) = self.observed.peers.get(peer).and_then(|report| report.repaired_slot) else {

@@ -9,23 +9,30 @@ use eth::Epoch;
 /// The number of recent epochs that are assessed: two days on mainnet.
 pub const ASSESSED_EPOCHS: u64 = 450;
 
-/// One attestation's full reward, in the unit of losses: thousandths. With its penalties, a missed attestation loses 1,740.
+/// One attestation's full reward. Losses are measured in thousandths of this reward, so a missed attestation with its penalties is a loss
+/// of 1,740.
 const WHOLE: i64 = 1_000;
 
 /// The average loss per attestation that counts as normal, in thousandths of its reward.
 const USUAL_LOSS: i64 = 40;
 
-/// A run of losses is reported once it exceeds the usual loss by this much, not counting its two worst epochs. One incident can span two
-/// epochs, whatever the number of validators. For a single validator, this takes five missed attestations.
+/// The excess loss above which a stretch of poor epochs is reported, in thousandths of an attestation's reward. The excess is the total
+/// loss beyond `USUAL_LOSS` per attestation.
+///
+/// The two worst epochs are not counted, because one incident can span two epochs, whatever the number of validators. A single validator
+/// reaches this limit with five missed attestations.
 const POOR_EXCESS: i64 = 4 * WHOLE;
 
-/// A run of losses counts as recovered only after a gap this many times as long as the usual gap between its losses.
+/// One condition for a stretch of poor epochs to count as recovered: the latest run of good epochs must be at least this many times the
+/// average spacing of the poor ones.
 const GAP_FACTOR: usize = 3;
 
-/// A run of losses counts as recovered once later attestations have lost this much less than they would have at the run's rate.
+/// One condition for a stretch of poor epochs to count as recovered: later attestations must have saved this much, compared with the
+/// stretch's average loss. Their own losses count threefold. The unit is thousandths of an attestation's reward.
 const RECOVERY: i64 = 10 * WHOLE;
 
-/// The most attestations that count per epoch, because those in the same slot succeed or fail together.
+/// The cap on an epoch's weight in the loss statistics, in attestations. Attestations in the same slot succeed or fail together, so an
+/// epoch has at most 32 independent samples.
 const MOST_DUTIES: i64 = 32;
 
 /// The attestation rewards that the chain paid in one epoch.
@@ -48,14 +55,15 @@ impl EpochRewards {
     }
 }
 
-/// An assessment of recent attestation rewards, based on the reward accounts.
+/// An assessment of recent attestation rewards, based on the node's record of what the chain paid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Earning {
     /// The number of epochs that were assessed.
     pub epochs: usize,
     /// Set while the attestations keep earning too little.
     pub shortfall: Option<Shortfall>,
-    /// Like `shortfall`, but assuming that an outage in the latest epochs has since ended.
+    /// The lasting loss of rewards, if any, when an outage in the latest epochs counts as only one lost epoch. The reward data lags, so
+    /// `shortfall` would treat an outage that has just ended as ongoing.
     pub shortfall_after_stop: Option<Shortfall>,
 }
 
@@ -76,7 +84,7 @@ struct Stretch {
     epochs: usize,
     poor_epochs: usize,
     good_epochs_in_a_row: usize,
-    /// The two largest losses above the usual rate in a single epoch, smaller first.
+    /// How far the loss exceeded the usual rate in each of the two worst epochs, smaller first.
     worst_excesses: [i64; 2],
     spared: i64,
     is_poor: bool,

@@ -48,7 +48,7 @@ pub enum Risk {
 /// A file that a running node maintains in addition to the slashing ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoredFile {
-    /// The record of the slashed validators that engaged the brake.
+    /// The record of the slashed validators that made the node stop signing for all validators (the slashing brake).
     Brake,
     /// The record of what the peers have signed. It is written every epoch, so it also reveals an unwritable directory.
     Watermarks,

@@ -24,9 +24,11 @@ pub struct SharesFacts {
     pub state: SharesState,
     /// When the key shares' last valid epoch ends, in Unix seconds.
     pub end_s: u64,
-    /// The path to which the operator can copy another operator's new lock.
+    /// Where the operator should put a copy of the new cluster lock, taken from another operator, if this node did not get that lock
+    /// itself.
     pub finished_lock: String,
-    /// The node's uptime in seconds, if it was restored from a backup and can decrypt the bundle with its new key shares.
+    /// For how many seconds the node has been trying to fetch its new key shares from peers, which equals its uptime. `None` unless the
+    /// node was restored from a backup and can decrypt the encrypted share bundle that peers store for it.
     pub fetching_for_s: Option<u64>,
     /// Whether this operator has ever abandoned a ceremony.
     pub has_abandoned: bool,
@@ -61,9 +63,10 @@ impl NextLockFailure {
 /// A message for the operator about the state of the key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharesMessage {
-    /// What has happened, with the deadline, and what to do.
+    /// What has happened to the key shares, when they expire, and what the operator should do.
     pub advice: Advice,
-    /// How urgent the message is while the key shares are still valid.
+    /// How urgently the operator must act before the key shares expire. Once they have expired, the node's readiness reports the problem
+    /// instead.
     pub urgency: Urgency,
 }
 
@@ -72,7 +75,7 @@ pub struct SharesMessage {
 pub enum Urgency {
     /// The node needs no action from the operator.
     None,
-    /// The node will stop. The operator probably planned that, but has to be ready for it.
+    /// The node will stop signing when its key shares expire. The operator probably planned that, but has to be ready for it.
     Reminder,
     /// The node will stop unless the operator acts.
     Alarm,
@@ -148,8 +151,8 @@ impl SharesFacts {
         ))
     }
 
-    /// Returns the instructions for `fix`. `GIVE_UP` keeps the old key shares, which is safe only while the cluster still uses them, so it
-    /// is advised only after a failed change.
+    /// Returns the instructions for `fix`. The command in `GIVE_UP` abandons the new key shares and resumes signing with the old ones. That
+    /// is safe only while the cluster still uses the old shares, so the command is advised only after a failed change.
     fn step(&self, fix: Fix) -> String {
         let finished_lock = &self.finished_lock;
         let backup = if self.fetching_for_s.is_some() { "a newer backup" } else { "your latest backup" };

@@ -72,12 +72,13 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Whether the node is ready and has enough peers. The first release reports only whether it is ready.
+    /// Whether the node is ready and has enough peers. For a node that runs 0.1.0, which does not report this, returns only whether the
+    /// node is ready.
     pub fn is_working(&self) -> bool {
         self.verdict.is_working.unwrap_or(self.ready.is_ready)
     }
 
-    /// All operators with their nicknames. Empty for the first release.
+    /// Returns all operators with their nicknames. Empty if the node runs 0.1.0.
     pub fn operators(&self) -> Vec<String> {
         self.peers.iter().map_while(|peer| peer.operator.clone()).collect()
     }
@@ -94,7 +95,8 @@ impl NodeStatus {
 pub struct Node {
     /// The node's name in metric labels.
     pub name: String,
-    /// The operator's number and nickname, with the node's name. `None` for the first release.
+    /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name. `None` if the status comes
+    /// from release 0.1.0.
     pub operator: Option<String>,
     /// The node's Phalanx version.
     pub version: String,
@@ -194,7 +196,8 @@ pub enum ChangeStage {
 pub struct Peer {
     /// The node's name in metric labels.
     pub name: String,
-    /// The operator's number and nickname, with the node's name. `None` for the first release.
+    /// The operator's display name, such as `operator 2 (anna, iron-horse)`: number, nickname and node name. `None` if the status comes
+    /// from release 0.1.0.
     pub operator: Option<String>,
     /// The peer's software and version, once it has reported them.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -229,7 +232,7 @@ pub struct Peer {
     pub has_backup: Option<bool>,
 }
 
-/// The protocol that the cluster's nodes use with each other, and the nodes that limit it.
+/// The protocol that the cluster's nodes use with each other, and the nodes that force a slower protocol or full blocks on the cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Protocol {
@@ -306,7 +309,8 @@ pub struct Exposure {
     pub harm: Harm,
     /// The operators whose clients are not all known.
     pub unknown: Vec<String>,
-    /// Whether the two-client rule keeps a node from attesting.
+    /// True if a node cannot attest because it requires two different clients per layer to agree on checkpoints (the two-client rule), and
+    /// the cluster has no second client.
     pub lacks_second_client: bool,
     /// A human-readable description of the exposure, with advice.
     pub lines: Vec<String>,
@@ -318,9 +322,9 @@ pub struct Exposure {
 pub enum Harm {
     /// The cluster keeps working.
     Nothing,
-    /// The cluster stops.
+    /// A bug in a single consensus or execution client can stop the cluster.
     Stop,
-    /// The validators get locked onto an invalid fork.
+    /// A bug in a single consensus or execution client can lock the validators onto an invalid fork.
     WrongFork,
     /// A value from another release that this one does not recognise.
     #[default]
@@ -341,7 +345,8 @@ pub struct Outlook {
     /// The slot of the next known attestation. `None` up to release 0.7.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attestation: Option<Slot>,
-    /// What restarting this node would do. `None` while the node is not working, and up to release 0.7.0.
+    /// The effect that restarting this node would have on the cluster. `None` if the node is not working, or if it runs release 0.7.0 or
+    /// earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<Restart>,
     /// A human-readable version of the outlook, for the dashboard and the terminal.
@@ -354,9 +359,10 @@ pub struct Outlook {
 pub enum Restart {
     /// The other nodes keep signing.
     Survived,
-    /// The cluster always needs this node, so there is no better time than between two duties.
+    /// Restarting this node always stops the cluster, even if all other nodes are online. The best time to restart is between two duties.
     AlwaysStops,
-    /// The restart stops the cluster, because other nodes are missing. Unknown values from other releases are read as this variant.
+    /// Restarting this node now would stop the cluster, because other nodes are missing. Unknown values from other releases are read as
+    /// this variant.
     #[serde(other)]
     Stops,
 }
@@ -433,11 +439,12 @@ pub enum Outcome {
     Open,
     /// All of the duty's signatures were published.
     Done,
-    /// Only some of the duty's signatures were published.
+    /// The duty needs one signed message per validator or sync subcommittee, and only some of them were published.
     Part,
     /// None of the duty's signatures were published.
     Missed,
-    /// This node did not publish all signatures, and could not see whether its peers did. If `complete` is set, the cluster has signed.
+    /// This node did not publish all signatures, and could not see whether its peers did. If the duty has a `complete` time, enough nodes
+    /// did sign, and only the publication is unknown.
     Unknown,
     /// No validator is known to have this duty.
     #[default]

@@ -79,7 +79,8 @@ pub enum Step {
     CheckPeerStatusInSplit(String),
     /// Ask this operator to run `phalanx status` and check their signer, because their node is not signing.
     FixPeerSigning(String),
-    /// Stop one of two nodes that run with the same key: this node's key if `None`, otherwise the named operator's.
+    /// Two nodes are running with the same identity key, so stop one of them. Holds the name of the affected operator, or `None` if the key
+    /// is this node's.
     StopSecondNode(Option<String>),
     /// Add a beacon node with different clients to satisfy the two-client rule, or turn the rule off.
     SettleTwoClientRule,

@@ -32,7 +32,8 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// Returns the label for the status output and alerts. It can follow "is" or a number.
+    /// Returns the label for the status output and alerts. The label fits both "the validator is …" and a count, as in "3 awaiting
+    /// deposit".
     pub fn label(self) -> &'static str {
         match self {
             Stage::Unknown => "in an unknown state",

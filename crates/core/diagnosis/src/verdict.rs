@@ -112,7 +112,8 @@ fn is_earning(facts: &Facts, nodes: &Nodes) -> Option<bool> {
     }
 }
 
-/// Marks findings that repeat an earlier step as symptoms, so that each step is shown once, with the costliest finding that it resolves.
+/// Sets `is_symptom` on each finding that advises the same fix as an earlier finding of another kind. With `findings` ordered costliest
+/// first, each fix is then shown once, with the costliest problem that it resolves.
 fn mark_repeated_steps<'a>(findings: impl Iterator<Item = &'a mut Finding>) {
     let mut earlier: Vec<&Finding> = Vec::new();
     for finding in findings {

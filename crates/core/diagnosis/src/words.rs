@@ -51,7 +51,7 @@ impl Advice {
         format!("{} {}", sentence(&self.cause), sentence(&self.step.to_string()))
     }
 
-    /// Formats the cause and the step for a log line, without the final full stop.
+    /// Formats the cause, followed by what the operator should do, for a log line. The final full stop is omitted.
     pub fn text(&self) -> String {
         format!("{}. {}", self.cause, capitalized(self.step.to_string().trim_end_matches('.')))
     }

@@ -28,7 +28,7 @@ use crate::{
 /// The state of the ceremony's consistent broadcast, for our announcements and our peers'.
 #[derive(Debug, Default)]
 pub(crate) struct Announcements {
-    /// For each peer and topic: the digest that we have endorsed, with our signature.
+    /// For each peer and topic: the digest of the peer's announcement that we have signed (endorsed), with our signature.
     endorsed: BTreeMap<(PeerIndex, Topic), (Digest, [u8; SIGNATURE_LENGTH])>,
     /// The digests of the accepted announcements. They are kept because a peer resends its announcements when it reconnects.
     accepted: BTreeMap<(PeerIndex, Topic), Digest>,
@@ -154,7 +154,7 @@ impl Announcements {
         }
     }
 
-    /// Returns the peers that have not yet endorsed our first incomplete announcement.
+    /// Finds our first announcement that not all peers have signed yet, and returns the peers whose signatures are missing.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         let Some(incomplete) = self.own.values().find(|own| own.fully_endorsed.is_none()) else {
             return Vec::new();

@@ -336,7 +336,7 @@ impl Ceremony {
         }
     }
 
-    /// Begins this node's part of the stage's work.
+    /// Starts this node's work for the ceremony's current stage, such as generating keys or signing the lock.
     fn begin_stage(&mut self, out: &mut Vec<Output>) -> Result<(), Failure> {
         match self.stage {
             Stage::Keys => {

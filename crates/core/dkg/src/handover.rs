@@ -79,7 +79,8 @@ impl HandoverAgreement {
         Ok(())
     }
 
-    /// Checks that each report was made for this ceremony, and by the operator that sent it.
+    /// Checks each operator's `SignedUpTo` announcement, which gives the last epoch in which its old key shares may have signed. The
+    /// announcement must have been made for this ceremony, and by the operator that sent it.
     pub(crate) fn check(&self, session: Digest) -> Result<(), Failure> {
         for (peer, (_, reported_hash)) in self.signed_up_to.iter() {
             if *reported_hash != hash_session_and_reporter(&session, peer) {

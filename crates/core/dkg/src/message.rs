@@ -51,7 +51,7 @@ pub enum Announcement {
     SignedUpTo {
         /// The last epoch in which the old shares may have signed.
         epoch: Epoch,
-        /// A hash that covers the sender's number and all operators' ephemeral keys. So nobody can replay this announcement in another
+        /// A hash that covers the sender's peer index and all operators' ephemeral keys. So nobody can replay this announcement in another
         /// operator's name, or in a later attempt.
         session: Digest,
     },

@@ -290,8 +290,10 @@ impl Pedersen {
         Ok(missing)
     }
 
-    /// Whether `peer` has announced the expected public key share for the validator at `position`. A leaving peer announces an empty key
-    /// instead. The empty key is required only if some node might run Charon.
+    /// Whether `peer` has announced the expected public key share for the validator at `position`.
+    ///
+    /// A peer that is leaving the cluster has no new share, and announces an empty key instead. If all nodes are known to run Phalanx, this
+    /// returns true for a leaving peer without waiting for that announcement.
     fn has_announced_share_key(
         &self,
         plan: &Plan,

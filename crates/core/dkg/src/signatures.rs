@@ -55,11 +55,11 @@ impl Signatures {
         self.sets.entry(object).or_default().insert_if_absent(plan.me(), set);
     }
 
-    /// Stores a peer's signatures.
+    /// Stores a peer's partial signatures.
     ///
-    /// The signatures of a quorum of `threshold` operators are decoded first, which is slow. The other signatures are decoded later, by a
-    /// faster method where possible. After this node has signed, it only waits for its peers. So from then on, it decodes the quorum's
-    /// signatures as they arrive.
+    /// Decompressing signatures is slow, so it is normally done only for the `threshold` operators that `is_in_quorum` selects. The other
+    /// signatures are decoded later, by interpolation where possible. Once this node has signed, it is just waiting for its peers, so it
+    /// decompresses the selected operators' signatures as they arrive.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();
@@ -215,11 +215,11 @@ fn append(partials: &mut [Vec<PartialSignature>], of_peer: &[PartialSignature]) 
     }
 }
 
-/// Whether the operator is in *our quorum*. That quorum consists of `threshold` operators with consecutive share numbers, and includes this
-/// node.
+/// Whether `operator` is one of the `threshold` operators whose partial signatures this node decompresses. These operators have consecutive
+/// share numbers, and include this node.
 ///
-/// Decompression is slow, so only the quorum's signatures are decompressed. The other signatures are computed by interpolation, and
-/// compared with the received bytes. With consecutive share numbers, the interpolation needs no division.
+/// Decompressing a BLS signature is slow. So the other operators' signatures are computed by interpolation, and compared with the received
+/// bytes. With consecutive share numbers, the interpolation needs no division.
 fn is_in_quorum(plan: &Plan, operator: PeerIndex) -> bool {
     let Some(own_share) = plan.share_of(plan.me()) else { return false };
     let Some(their_share) = plan.share_of(operator) else { return false };

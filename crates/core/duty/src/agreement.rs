@@ -36,7 +36,8 @@ const LATE_RETRY_DELAY_MS: i64 = 8_000;
 /// second for builders before it builds. From Gloas on, this leaves another second until attestations are due.
 const OWN_BLOCK_TIMEOUT_MS: i64 = 2_000;
 
-/// The shorter wait for the node's own block that applies once the request for it has failed. This leaves half a second of the first round.
+/// Replaces `OWN_BLOCK_TIMEOUT_MS` once a request for the node's own block has failed. This shorter wait leaves half a second of the first
+/// round.
 const FAILED_BLOCK_TIMEOUT_MS: i64 = 1_000;
 
 /// This node's consensus state for one duty.
@@ -54,16 +55,17 @@ pub(crate) struct Agreement {
     /// When to check whether peers have already signed a value, which would show that they have decided it.
     pub(crate) follow_at: Option<Time>,
     pub(crate) own: OwnView,
-    /// Why the ledger rejected a value for all of its validators, unless the ledger has accepted another value since.
+    /// Why slashing protection rejected a value for every validator in it. Cleared when slashing protection accepts another value.
     pub(crate) refused: Option<(Reason, Rejection)>,
     pub(crate) values: ValueStore,
     pub(crate) requests: ValueRequests,
     pub(crate) round_timeout: RoundTimeout,
     /// The hash of this node's own value, if the node put it to the vote in a leaderless first round.
     pub(crate) own_vote: Option<Hash>,
-    /// Whether this node sent a message without having all of its values. Charon-only peers did not get that message, so it must be resent.
+    /// True if this node sent a consensus message before it had every value that the message refers to. Peers that speak only Charon's
+    /// protocol did not get that message, so it must be resent to them.
     pub(crate) owes_old_peers: bool,
-    /// Whether rounds can be skipped before the timer ends them, in which case the round number says nothing about elapsed time.
+    /// Whether nodes may skip a round before its timer expires. If so, a high round number does not imply that much time has passed.
     may_skip: bool,
     /// When to validate the pending values again, because the relaxed validation rules start in the middle of a round.
     pub(crate) relax_at: Option<Time>,
@@ -86,15 +88,16 @@ pub(crate) struct OwnView {
     pub(crate) block: Option<OwnBlock>,
     /// The value of each block's bid according to this node's builder list, keyed by block root.
     pub(crate) bids_gwei: BTreeMap<Root, u64>,
-    /// The payloads of the heads that the local beacon nodes build on, keyed by head root.
+    /// The execution payload to which each local beacon node's head block has committed (Gloas), keyed by the head's root.
     pub(crate) head_payloads: BTreeMap<Root, HeadPayload>,
     /// When to stop waiting for the local block. Set only while the validation of a leader's block is waiting to compare the two.
     pub(crate) compare_at: Option<Time>,
     /// Why this node rejected the local beacon node's latest value.
     pub(crate) refused: Option<Reason>,
-    /// The round and time at which the beacon node first returned final payload attestation data, which may take several rounds.
+    /// The consensus round and the time at which the beacon node first returned payload attestation data that can no longer change. This
+    /// may happen several rounds into the duty.
     pub(crate) votes_since: Option<(Round, Time)>,
-    /// When the first request for a value succeeded, failed or became overdue.
+    /// When this node's first request to its beacon node for the duty's value succeeded, failed or reached `overdue_at`.
     pub(crate) responded_at: Option<Time>,
     /// The time to which the block request was postponed, because this node's clock is fast.
     pub(crate) postponed_to: Option<Time>,
@@ -102,7 +105,8 @@ pub(crate) struct OwnView {
     pub(crate) overdue_at: Option<Time>,
     /// Whether a request or a fan-out to several beacon nodes is in progress.
     pub(crate) fetching: bool,
-    /// The latest request for aggregates or contributions, kept to detect aggregators that become known while it is in flight.
+    /// The latest request for aggregates or sync contributions. It is kept to detect whether more validators were selected as aggregators
+    /// while the request was in flight.
     pub(crate) requested: Option<Fetch>,
     /// An earlier response that is missing some aggregators. It is proposed if the request for all of them fails or is overdue.
     pub(crate) incomplete: Option<(Value, FetchInfo)>,
@@ -112,7 +116,8 @@ pub(crate) struct OwnView {
     pub(crate) retry_at: Option<Time>,
     /// The number of failed requests since the last update from the beacon node.
     failures: u32,
-    /// Whether a request failed after the validator client had stopped waiting.
+    /// True if the latest beacon node request for the duty's value failed after the validator client had stopped waiting for the duty.
+    /// Retries then use a fixed delay instead of the backoff.
     is_late: bool,
 }
 
@@ -122,7 +127,8 @@ impl OwnView {
         self.responded_at.is_some() && self.value.is_none()
     }
 
-    /// Whether this node is still waiting for a block whose request it postponed because its clock is fast.
+    /// Whether this node postponed its block request, and has no block yet. A node postpones the request if its clock is ahead, so that the
+    /// slot has not started for a quorum of nodes.
     pub(crate) fn awaits_postponed_block(&self) -> bool {
         self.postponed_to.is_some() && self.value.is_none()
     }
@@ -180,7 +186,7 @@ impl Agreement {
         self.count_turn_if_open(now);
     }
 
-    /// Records a peer's ROUND_CHANGE. Returns true if the current round now counts as the turn of one more leader.
+    /// Records a peer's ROUND_CHANGE. Returns true if this raises the number of distinct leaders that have had a chance to propose.
     fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
         if usize::from(peer.0) < self.config.peers {
@@ -191,9 +197,11 @@ impl Agreement {
         self.turns.len() > turns
     }
 
-    /// Counts the current round as its leader's turn if the leader can propose: a quorum has entered the round, and enough time is left.
-    /// The timer alone is not enough, because Byzantine peers can withhold a proposal from one node, which then advances through rounds
-    /// alone.
+    /// Records that the current round's leader has had a chance to propose, if a quorum has entered the round and enough time is left.
+    /// Validation relaxes once f + 1 leaders have had that chance.
+    ///
+    /// The timer alone is not enough evidence, because Byzantine peers can withhold a proposal from one node, which then advances through
+    /// rounds alone.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
         let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
@@ -205,13 +213,13 @@ impl Agreement {
         }
     }
 
-    /// Records that the leader of `round` has had its turn: it has proposed, or has the time to.
+    /// Records that the leader of `round` has had its turn: it has either proposed a value, or has enough time left to propose one.
     pub(crate) fn count_turn(&mut self, round: Round) {
         self.turns.insert(self.config.leader(round));
     }
 
-    /// Records the sender's round, and which nodes support which value in the message and its justification. Returns true if a value may
-    /// now be validated under more relaxed rules than before.
+    /// Records the sender's round, and which nodes support which value in the message and its justification. Returns true if the message
+    /// adds a supporter or a leader's turn. Either can switch a value from strict to relaxed validation (see `is_late`).
     pub(crate) fn note_message(&mut self, message: &Message, now: Time) -> bool {
         let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
@@ -221,8 +229,9 @@ impl Agreement {
 
     /// Whether the value is validated under the relaxed rules, which tolerate honest differences between beacon nodes.
     ///
-    /// This requires f + 1 rounds, f + 1 seconds, and evidence that Byzantine peers alone did not cause the delay. Either f + 1 leaders
-    /// have had their turn, so that an honest leader has already failed or is leading now, or an honest peer has accepted the value.
+    /// At least f + 1 rounds and f + 1 seconds must have passed. There must also be evidence that Byzantine peers alone did not cause the
+    /// delay. One kind of evidence is that f + 1 leaders have had a chance to propose, because an honest leader has then failed or is
+    /// leading now. The other is that an honest peer has accepted the value.
     pub(crate) fn is_late(&self, hash: &Hash, now: Time) -> bool {
         let faults = qbft::faults(self.config.peers);
         let first = self.own.votes_since.map_or(Round::FIRST, |(round, _)| round);
@@ -231,8 +240,9 @@ impl Agreement {
             && (self.turns.len() > faults || self.values.is_vouched_for(hash))
     }
 
-    /// Returns the time until which the strict validation rules apply, however many rounds are skipped. This is the earliest time at which
-    /// the timer alone could end them.
+    /// Returns the earliest time at which validation may start to tolerate honest differences between beacon nodes. This is when the
+    /// required number of rounds would have expired on the timer, so skipping rounds does not bring it forward. `None` if rounds cannot be
+    /// skipped.
     fn strict_until(&self) -> Option<Time> {
         if !self.may_skip {
             return None;
@@ -251,7 +261,7 @@ impl Agreement {
         })
     }
 
-    /// Whether this is round 1, or a round reached by skipping before round 1's deadline.
+    /// Whether the instance is in round 1, or has skipped to a later round while round 1's deadline has not passed yet.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST
             || (self.round_timeout.is_on && now < self.config.timer.deadline(Round::FIRST, false))
@@ -266,13 +276,14 @@ impl Agreement {
         }
     }
 
-    /// Returns the value of a block's bid in Gwei, or `None` if the block has no builder bid. A promised payment counts only once this node
-    /// has valued it against its builder list.
+    /// Returns the value of a block's bid in Gwei, or `None` if the block has no builder bid. A builder's promised payment is included only
+    /// after this node has looked up in its builder list how much it trusts that builder for.
     pub(crate) fn bid_gwei(&self, proposal: &eth::Proposal) -> Option<u64> {
         self.own.bids_gwei.get(&proposal.block_root()).copied().or(proposal.bid_gwei())
     }
 
-    /// Returns the time until which the validation of a leader's block waits for the local beacon node's block.
+    /// Returns the deadline for the local beacon node's block. Until then, this node delays validating a leader's block, so that it can
+    /// compare the two.
     pub(crate) fn own_block_by(&self) -> Time {
         let timeout_ms = if self.own.has_failed() { FAILED_BLOCK_TIMEOUT_MS } else { OWN_BLOCK_TIMEOUT_MS };
         self.own.postponed_to.unwrap_or(self.config.timer.anchor).plus_ms(timeout_ms)
@@ -297,7 +308,8 @@ impl Agreement {
         self.values.get(self.decided.as_ref()?).map(|value| &value.content)
     }
 
-    /// Returns the value if the duty is undecided and the value still needs to be validated again.
+    /// Returns the value with this hash if the duty is undecided, and the value's validation is waiting for information or ended in a
+    /// temporary rejection. Such a value must be validated again.
     pub(crate) fn open_value(&self, hash: &Hash) -> Option<&Value> {
         if self.decided.is_some() {
             return None;
@@ -315,8 +327,8 @@ impl Agreement {
         true
     }
 
-    /// Records that a request to the local beacon node has ended. If a value that was expected from it is still missing, it is now
-    /// requested from peers.
+    /// Records that a request to the local beacon node has ended. If this node was waiting for that response to supply a value that peers
+    /// voted for, and the value is still missing, it is requested from peers right away.
     pub(crate) fn note_response(&mut self, duty: Duty, now: Time) {
         self.own.fetching = false;
         self.own.overdue_at = None;

@@ -8,13 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::ValidatorIndex;
 use qbft::{PeerIndex, Time};
 
-/// The maximum number of slashed validators in a report to peers. One is enough to engage the brake.
+/// The maximum number of slashed validators in a report to peers. One is enough to engage the brake, which stops the duties of all
+/// validators.
 pub const MOST_REPORTED_SLASHINGS: usize = 64;
 
 /// How long a peer's slashing report stays valid. The peer resends it every second, and withdraws it by no longer sending it.
 const REPORT_LIFETIME_MS: i64 = 10_000;
 
-/// The brake state that persists across restarts. Both sets only grow.
+/// The persistent state of the brake, which stops all duties after a slashing. Validators are never removed from `slashed` or
+/// `acknowledged`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrakeRecord {
     /// The validators for which the brake has engaged.
@@ -24,7 +26,8 @@ pub struct BrakeRecord {
 }
 
 impl BrakeRecord {
-    /// Returns the slashed validators that the operator has not acknowledged. These keep the brake engaged.
+    /// Returns the slashed validators that the operator has not acknowledged. While there are any, the brake stays engaged and the node
+    /// performs no duties.
     pub fn open(&self) -> impl Iterator<Item = ValidatorIndex> {
         self.slashed.difference(&self.acknowledged).copied()
     }
@@ -35,11 +38,11 @@ impl BrakeRecord {
 pub struct Brake {
     record: BrakeRecord,
     is_engaged: bool,
-    /// How many operators must report the same validator to engage the brake.
+    /// How many operators must report the same validator as slashed before this node stops its duties.
     needed: usize,
     /// The validators that the local beacon nodes show as recently slashed.
     seen: BTreeSet<ValidatorIndex>,
-    /// Each peer's latest report, and when it arrived.
+    /// Each peer's latest report of slashed validators, and when the report arrived.
     reports: BTreeMap<PeerIndex, (Time, BTreeSet<ValidatorIndex>)>,
 }
 
@@ -56,7 +59,7 @@ impl Brake {
         }
     }
 
-    /// Returns true if an unacknowledged slashing has engaged the brake.
+    /// Returns true if the node has stopped its duties because of a slashing that the operator has not acknowledged.
     pub fn is_engaged(&self) -> bool {
         self.is_engaged
     }
@@ -71,8 +74,10 @@ impl Brake {
         self.seen.iter().chain(&self.record.slashed).copied()
     }
 
-    /// Returns the unacknowledged slashings to report to peers. This includes those that engaged the brake, because the record outlasts the
-    /// period in which the chain shows the validator as active, and at least one honest operator reported them.
+    /// Returns the unacknowledged slashings to report to peers.
+    ///
+    /// These include the slashings stored in the `BrakeRecord`, even if the local beacon nodes do not show them. The chain shows a slashed
+    /// validator as active only for a limited time, and at least one honest operator reported each stored slashing.
     pub fn report(&self) -> BTreeSet<ValidatorIndex> {
         let known = self.seen.union(&self.record.slashed);
         known
@@ -91,14 +96,16 @@ impl Brake {
         self.size() > before
     }
 
-    /// Replaces the set of validators that the local beacon nodes show as slashed. Returns true if the record grew.
+    /// Replaces the set of validators that the local beacon nodes show as slashed. Returns true if this added a validator to the persistent
+    /// `BrakeRecord`.
     pub fn see(&mut self, slashed: BTreeSet<ValidatorIndex>, now: Time) -> bool {
         self.seen = slashed;
         let confirmed = self.confirmed(&self.seen, now);
         self.engage(confirmed)
     }
 
-    /// Replaces a peer's report. Returns whether the record has grown.
+    /// Replaces the set of validators that `peer` reports as slashed. Returns true if this added a validator to the persistent
+    /// `BrakeRecord`.
     pub fn record_report(&mut self, peer: PeerIndex, report: BTreeSet<ValidatorIndex>, now: Time) -> bool {
         let report: BTreeSet<_> = report.into_iter().take(MOST_REPORTED_SLASHINGS).collect();
         self.reports.insert(peer, (now, report.clone()));
@@ -106,7 +113,7 @@ impl Brake {
         !confirmed.is_empty() && self.engage(confirmed)
     }
 
-    /// Returns the candidates that enough operators report as slashed and that are not in the record yet.
+    /// Returns the `candidates` that enough operators report as slashed and that are not in the persistent `BrakeRecord` yet.
     fn confirmed(&self, candidates: &BTreeSet<ValidatorIndex>, now: Time) -> Vec<ValidatorIndex> {
         let reporters = |index: &ValidatorIndex| {
             let counts = |(at, report): &&(Time, BTreeSet<ValidatorIndex>)| {
@@ -120,8 +127,10 @@ impl Brake {
         candidates.iter().filter(is_new).filter(|index| reporters(index) >= self.needed).copied().collect()
     }
 
-    /// Engages the brake for the `confirmed` validators, and returns true if the record grew. While engaged, the brake also records every
-    /// slashing seen locally, so that the operator can acknowledge more at once than fit in a report.
+    /// Engages the brake for the `confirmed` validators, and returns true if this added a validator to the persistent `BrakeRecord`.
+    ///
+    /// While engaged, the brake also stores every slashing seen locally. The operator can then acknowledge them all at once, even if there
+    /// are more than `MOST_REPORTED_SLASHINGS`.
     fn engage(&mut self, confirmed: Vec<ValidatorIndex>) -> bool {
         let before = self.size();
         self.is_engaged |= !confirmed.is_empty();

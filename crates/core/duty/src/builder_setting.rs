@@ -11,7 +11,7 @@ use qbft::PeerIndex;
 /// Whether a node accepts builder blocks, and where that setting came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BuilderStance {
-    /// Set explicitly by the node's operator. A 0.6.0 node that follows its peers also reports this.
+    /// Set explicitly by the node's operator. Release 0.6.0 reports this variant even for a value that it adopted from its peers.
     Chosen(bool),
     /// Adopted from the node's peers, because its operator has not set a value.
     Followed(bool),
@@ -28,7 +28,8 @@ impl BuilderStance {
 pub struct BuilderSetting {
     me: PeerIndex,
     nodes: usize,
-    /// The stance of each known node, including this one. A peer's stance is kept while the peer is offline.
+    /// Whether each known node, including this one, accepts builder blocks, and whether its operator set that explicitly. A peer's entry is
+    /// kept while the peer is offline.
     stances: BTreeMap<PeerIndex, BuilderStance>,
 }
 
@@ -45,11 +46,11 @@ impl BuilderSetting {
         self.stances[&self.me].is_on()
     }
 
-    /// Records a peer's stance, and updates this node's stance if it follows its peers.
+    /// Records a peer's builder setting. If this node's operator has not set one, this node's setting is updated to follow the peers.
     ///
-    /// A leader can steal the fees of a block that it passes off as a builder block. So builders are enabled only if more than half of all
-    /// operators chose them, and never by a single peer. They are disabled again once half of all nodes are peers that have not chosen
-    /// them.
+    /// A leader can steal the fees of a block that it passes off as a builder block. So builders are turned on only if more than half of
+    /// all operators have enabled them explicitly, and never by a single peer. They are turned off again once the peers that have not
+    /// enabled them explicitly make up at least half of the cluster.
     pub fn note_peer(&mut self, peer: PeerIndex, stance: BuilderStance) {
         if peer == self.me {
             return;

@@ -18,15 +18,15 @@ use crate::{BeaconNodeId, Content, Head};
 pub(crate) use self::best_block::{Candidate, best_block};
 pub use self::block_check::{BlockCheck, BlockHeader, HeaderQuery};
 
-/// The timeout for attestation data when there are several beacon nodes. A pending beacon node keeps its vote, so that a fast one cannot
-/// outvote a slow one. Without finality, a response can take many seconds.
+/// The timeout for attestation data when there are several beacon nodes. Until then, a beacon node that has not responded still counts in
+/// the vote on checkpoints, so that a fast one cannot outvote a slow one. Without finality, a response can take many seconds.
 pub const CHECKPOINTS_TIMEOUT_MS: i64 = 30_000;
 
 /// How long to wait for the other beacon nodes after the first block, aggregate or contribution arrives.
 pub const GRACE_MS: i64 = 100;
 
-/// How long to wait for a block that considers builder bids while another block is ready (Gloas). A beacon node may give builders a full
-/// second and only then build the block. The leader's first round ends 300 ms after this timeout.
+/// How long to wait for a beacon node that is collecting builder bids, when another block is already available (Gloas). A beacon node may
+/// give builders a full second and only then build the block. The leader's first round ends 300 ms after this timeout.
 pub const BIDS_TIMEOUT_MS: i64 = 1_200;
 
 /// The polling interval for payload attestation data.
@@ -114,7 +114,7 @@ pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<
 /// Whether this payload attestation data can no longer change, so that this node may propose it.
 ///
 /// Blobs may arrive until the attestation is due, so only then is their absence final. The payload has an earlier deadline, but the beacon
-/// node may still be importing it at that point, so it gets half of the remaining time.
+/// node may still be importing the payload at that point. So a missing payload is final halfway between the two deadlines.
 pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, window: &Window) -> bool {
     let spec = window.spec();
     let in_slot_ns = now.0.saturating_sub(window.slot_start(slot).0);
@@ -124,7 +124,8 @@ pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, win
     data.payload_present || in_slot_ns >= spec.payload_due_ns().midpoint(spec.payload_attestation_due_ns())
 }
 
-/// Returns when to poll for payload attestation data again. One poll falls exactly on the due time, when any response becomes final.
+/// Returns when to poll for payload attestation data again. One poll falls exactly on the time at which the attestation is due, because
+/// from then on the data cannot change, whatever it says.
 pub(crate) fn next_payload_poll(slot: Slot, now: Time, window: &Window) -> Time {
     let due = payload_attestation_due(slot, window);
     let after_delay = now.plus_ms(PAYLOAD_POLL_MS);
@@ -135,7 +136,7 @@ pub(crate) fn payload_attestation_due(slot: Slot, window: &Window) -> Time {
     Time(window.slot_start(slot).0.saturating_add(window.spec().payload_attestation_due_ns()))
 }
 
-/// Whether a block that arrives now would still get payload attestations.
+/// Whether there is still time to make payload attestations if the block for `slot` arrives at `now`.
 pub(crate) fn may_block_still_come(slot: Slot, now: Time, window: &Window) -> bool {
     now < payload_attestation_due(slot, window).plus_ms(PAYLOAD_GRACE_MS)
 }

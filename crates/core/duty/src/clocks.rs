@@ -21,18 +21,20 @@ use crate::window::Window;
 /// The clock offset above which duties are missed and the operator is warned. A consensus round takes about this long.
 const WARNING_NS: i64 = 1_000_000_000;
 
-/// If the node's clock is this far behind wall time, it jumps forward. Catching up in small steps would take ten seconds.
+/// If the node's monotonic clock is this far behind the machine's wall time, it jumps forward. Normally it follows wall time only
+/// gradually, which would take ten seconds for this gap.
 const LAG_NS: i64 = 500_000_000;
 
-/// While the node's clock lags, the peers' clocks are remeasured after this many wall time comparisons.
+/// While the node's monotonic clock is behind wall time, the peers' clocks are remeasured once per this many comparisons of the two. There
+/// is one comparison per second.
 const BETWEEN_MEASUREMENTS: u32 = 10;
 
 /// How many consecutive comparisons must find wall time and the node's clock far apart before the node restarts. This gives an operator
 /// time to correct a wrong setting.
 const COMPARISONS: u32 = 10;
 
-/// After this many comparisons, wall time is trusted even if too few peers confirm it. The peers' clocks are measured immediately, and then
-/// once a minute.
+/// After this many consecutive comparisons (one per second) have found the node's monotonic clock far from wall time, the node restarts to
+/// adopt wall time even if too few peers confirm it. The peers' clocks are measured immediately, and then once a minute.
 const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 
 /// A measurement of a peer's clock. All values are nanoseconds.
@@ -40,7 +42,7 @@ const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 pub struct ClockSample {
     /// How far the peer's clock is ahead of the node's clock.
     pub ahead_ns: i64,
-    /// How far this machine's wall time was ahead of the node's clock at that moment.
+    /// How far this machine's wall time was ahead of the node's monotonic clock when the sample was taken.
     pub wall_ahead_ns: i64,
     /// Half the round trip of the measurement. That much of the difference may come from the network.
     pub doubt_ns: i64,
@@ -70,7 +72,7 @@ pub(crate) enum ClockAction {
 /// The size of the gap between the node's clock and wall time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Gap {
-    /// There is no gap, or gradual adjustment will close it.
+    /// The node's clock matches wall time, or is close enough for gradual adjustment to correct it.
     #[default]
     Small,
     /// The node's clock is behind, by less than a slot.
@@ -111,8 +113,8 @@ struct PeerClock {
     /// An upper bound of the distance between the peer's clock and the node's, from the latest measurement or timestamp.
     distance_ns: Option<u64>,
     sample: Option<ClockSample>,
-    /// Whether the peer's clock is closer to wall time than to the node's clock. `None` if it has not been measured since those two
-    /// diverged.
+    /// Whether the peer's clock is closer to this machine's wall time than to the node's monotonic clock. `None` if the peer has not been
+    /// measured since the two local clocks diverged.
     is_for_wall_time: Option<bool>,
 }
 
@@ -136,8 +138,8 @@ impl Clocks {
         );
     }
 
-    /// Records a peer's clock offset from the timestamp of one of its messages. The message's delay is unknown, so only the rollback check
-    /// uses this offset: there, a slow message errs on the safe side.
+    /// Records a peer's clock offset from the timestamp of one of its messages. The offset includes the message's unknown delay, so only
+    /// the rollback check uses it. A delay makes the peer's clock look earlier, which is the safe direction for that check.
     pub(crate) fn set_clock(&mut self, peer: PeerIndex, ahead_ns: i64) {
         self.peers.entry(peer).or_default().distance_ns = Some(ahead_ns.unsigned_abs());
     }
@@ -146,8 +148,10 @@ impl Clocks {
         self.head = Some(slot);
     }
 
-    /// Forgets a disconnected peer's clock, which may be adjusted before the peer returns. Whether the peer sided with wall time is kept.
-    /// Otherwise a short network outage would let the node restart into a wrong wall time.
+    /// Forgets a disconnected peer's clock, which may be adjusted before the peer returns.
+    ///
+    /// `is_for_wall_time` is kept. Otherwise a short network outage would erase the peers' evidence against a wrong wall time, and the node
+    /// would restart and adopt that time.
     pub(crate) fn forget(&mut self, peer: PeerIndex) {
         if let Some(PeerClock { is_for_wall_time: side @ Some(_), .. }) = self.peers.remove(&peer) {
             self.peers.insert(peer, PeerClock { is_for_wall_time: side, ..PeerClock::default() });
@@ -173,8 +177,8 @@ impl Clocks {
         has_head && self.is_plausible(faults, window)
     }
 
-    /// Returns when the peers and the chain head first confirmed the node's clock. From then on the clock only jumps forward, to a time
-    /// that peers confirm.
+    /// Returns when the node's clock was first found to agree with f + 1 peers and the chain head, or `None` if that has not happened yet.
+    /// The result stays valid, because any later jump of the clock is forward, to a time that peers confirm.
     pub(crate) fn confirmed_at(&mut self, faults: usize, now: Time, window: &Window) -> Option<Time> {
         if self.confirmed_at.is_none() && self.is_confirmed(faults, now, window) {
             self.confirmed_at = Some(now);
@@ -187,8 +191,8 @@ impl Clocks {
         self.confirmed_at.is_some()
     }
 
-    /// Whether most peers contradict wall time, which a validator client uses, or the node's clock. False if fewer than `needed` peers
-    /// have been measured.
+    /// Whether most measured peers disagree with one of the two local clocks: the node's monotonic clock, or the machine's wall time, which
+    /// a validator client uses. False if fewer than `needed` peers have been measured.
     pub(crate) fn is_contradicted(&self, needed: usize) -> bool {
         let offsets =
             || self.peers.values().filter_map(|clock| Some(clock.sample?.surely_ahead_of_wall_ns()));
@@ -199,8 +203,8 @@ impl Clocks {
         measured >= needed.max(1) && 2 * against > measured
     }
 
-    /// Returns a lower bound on how far the node's clock is ahead of the slowest clock needed for a quorum. Unmeasured peers are assumed to
-    /// be on time.
+    /// Returns a lower bound on how far the node's clock is ahead of a quorum: how long after this node a quorum of nodes reaches the same
+    /// time. Unmeasured peers are assumed to be on time.
     pub(crate) fn lead_over_quorum_ns(&self, nodes: usize) -> i64 {
         let samples = self.peers.values().filter_map(|clock| clock.sample);
         let mut leads_ns: Vec<i64> =
@@ -245,8 +249,8 @@ impl Clocks {
         }
     }
 
-    /// Decides whether a lagging clock may catch up, which needs f + 1 peers to confirm wall time. To the engine, the jump looks as if the
-    /// process had been suspended.
+    /// Decides whether the node's clock, which is behind wall time, may jump forward to wall time. This needs f + 1 peers to confirm wall
+    /// time. To the engine, such a jump looks as if the process had been suspended.
     fn assess_lag(&mut self, faults: usize) -> ClockAction {
         let is_near_wall_time =
             |sample: ClockSample| sample.ahead_ns.abs_diff(self.wall_ahead_ns) < LAG_NS.unsigned_abs();

@@ -5,10 +5,12 @@
 //! finished its own check or its operator has disabled it. From then on the attestations on chain are the cluster's own, and this node
 //! would wait forever.
 //!
-//! A node restored from a backup also runs the check. New key shares may have replaced its own, and the backup does not record the promise
-//! to stop signing with the old ones. Honest peers may also be signing with such expired shares, so a restored node needs verified
-//! signatures from a threshold of peers. Those peers can then sign for the validators without this node, so it adds no risk. A peer that
-//! has promised to stop is not counted, because this node would keep signing after that peer's last epoch.
+//! A node restored from a backup also runs the check, because its key shares may have been replaced since the backup. When shares are
+//! replaced, a node records the last epoch in which the old ones may sign, but the backup lacks that record.
+//!
+//! Honest peers may also be signing with such expired shares, so a restored node needs verified signatures from a threshold of peers. Those
+//! peers can already sign for the validators on their own, so one more signer adds no risk. A peer that has recorded a last epoch for its
+//! shares is not counted, because this node would keep signing after that peer has stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,20 +45,23 @@ pub struct DoppelgangerCheck {
     signing_peers: BTreeSet<PeerIndex>,
     /// Whether the node was restored from a backup.
     pub(crate) is_restored: bool,
-    /// For each peer, the latest slot for which one of its attestations was submitted for verification.
+    /// For each peer, the latest slot for which this node started to verify one of the peer's partial attestation signatures. This limits a
+    /// restored node to one verification per peer and slot.
     sampled: BTreeMap<PeerIndex, Slot>,
     /// For each peer, the latest epoch in which it signed with its key share from this node's cluster lock.
     verified: BTreeMap<PeerIndex, Epoch>,
-    /// The peers whose signatures do not count towards ending a restored node's check.
+    /// The peers that may know of a key share expiry that this node has missed. After a restore from a backup, their signatures do not
+    /// count towards ending the doppelganger check.
     doubted: BTreeSet<PeerIndex>,
 }
 
 /// Why the doppelganger check has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DoppelgangerEnd {
-    /// No validator has attested for enough epochs in a row.
+    /// The beacon node has seen no attestation from any of the validators for the required number of consecutive epochs.
     Quiet,
-    /// More than f peers are signing attestations. After a restore, a threshold of peers is required.
+    /// The check ended because enough peers are signing attestations: more than f, or a threshold of peers if this node was restored from a
+    /// backup.
     PeersSign,
 }
 
@@ -114,8 +119,9 @@ impl DoppelgangerCheck {
         !self.is_restored && self.signing_peers.len() > faults
     }
 
-    /// Returns true if the peer's attestation for `slot` should be verified. Only a restored node verifies them, at most once per peer and
-    /// slot.
+    /// Returns true if the peer's partial attestation signature for `slot` should be verified, which happens at most once per peer and
+    /// slot. Only a node restored from a backup does this, because it needs proof that peers still sign with key shares from its cluster
+    /// lock.
     pub(crate) fn samples(&mut self, peer: PeerIndex, slot: Slot) -> bool {
         let is_due = self.is_restored && self.sampled.get(&peer).is_none_or(|last| slot > *last);
         if is_due {
@@ -124,20 +130,24 @@ impl DoppelgangerCheck {
         is_due
     }
 
-    /// Records that the peer signed an attestation with its key share from this node's cluster lock. Returns true if the check is over.
+    /// Records that the peer signed an attestation with its key share from this node's cluster lock.
+    ///
+    /// Returns true if the doppelganger check is over, because `threshold` peers outside `doubted` have done so in `epoch`. Those peers can
+    /// already sign for the validators on their own, so it is safe for this node to join them.
     pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
         self.verified.insert(peer, epoch);
         let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
         signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
     }
 
-    /// Sets the peers whose signatures cannot end a restored node's check, because they may know of a key share expiry that this node has
-    /// missed.
+    /// Sets the peers that may know of a key share expiry that this node has missed. After a restore from a backup, their signatures do not
+    /// count towards ending the doppelganger check.
     pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
         self.doubted = peers;
     }
 
-    /// Returns the reason to report for duties that the check holds back. It is the same reason as for attestations.
+    /// Returns the reason to report for duties that the doppelganger check holds back. Attestations get this reason from the slashing
+    /// protection step, and the other duties use the same one.
     pub(crate) fn reason(&self) -> Reason {
         if self.is_restored { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
     }

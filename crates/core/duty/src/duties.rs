@@ -18,8 +18,8 @@ const MAX_REQUESTS: usize = 4_096;
 #[derive(Default)]
 pub(crate) struct Duties {
     all: BTreeMap<Duty, DutyState>,
-    /// The duties that are waiting for something, or that changed since the last call to `is_quiet`. Only this small set is scanned for
-    /// timers and requests.
+    /// The duties that are waiting for a timer or for slashing protection, or that hold a validator client's request. A duty that has
+    /// changed is also listed, until `is_quiet` next prunes the set. Only this small set is scanned for timers and requests.
     waiting: BTreeSet<Duty>,
     /// When the next timer fires. `None` after a change, until it is computed again.
     quiet_until: Option<Time>,
@@ -57,12 +57,13 @@ impl Duties {
         self.get_mut(duty)?.agreement.as_deref_mut()
     }
 
-    /// Returns the group signature for this assignment of the duty, if it is complete.
+    /// Returns the combined signature for the duty and the validator (and sync subcommittee) in `assignment`, if it is complete.
     pub(crate) fn signature(&self, duty: Duty, assignment: &Assignment) -> Option<eth::SignatureBytes> {
         self.get(&duty)?.signatures.signature(assignment)
     }
 
-    /// The waiting duties whose state satisfies the predicate.
+    /// Returns the duties whose state satisfies `is_meant`. Searches only the duties that have recently changed, are waiting for a timer or
+    /// for slashing protection, or hold a validator client's request.
     pub(crate) fn waiting(&self, is_meant: impl Fn(&DutyState) -> bool) -> Vec<Duty> {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
     }

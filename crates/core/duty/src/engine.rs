@@ -69,7 +69,7 @@ const JOB_TIMEOUT_SLOTS: u64 = 2;
 /// Counts of the items that an engine keeps in memory. All are bounded by live duties × peers × validators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Holdings {
-    /// Epochs whose duties are known.
+    /// The number of epochs whose duties are known.
     pub epochs: usize,
     /// Duties with a consensus instance.
     pub agreements: usize,
@@ -77,13 +77,13 @@ pub struct Holdings {
     pub values: usize,
     /// Total encoded size of the consensus values, in bytes.
     pub bytes: usize,
-    /// Duties with partial signatures.
+    /// The number of duties for which the engine is holding partial signatures.
     pub collections: usize,
-    /// Partial signatures.
+    /// The total number of partial signatures that the engine is holding.
     pub partials: usize,
     /// Requests of the validator client that wait for a response.
     pub requests: usize,
-    /// Worker jobs in progress.
+    /// The number of worker jobs in progress, such as verifying or combining signatures.
     pub jobs: usize,
     /// The peers' watermarks, one for each validator and peer.
     pub peer_watermarks: usize,
@@ -96,7 +96,8 @@ pub struct OpenDuty {
     pub duty: Duty,
     /// The validators that have not completed the duty yet.
     pub keys: BTreeSet<GroupKey>,
-    /// The block that the cluster has decided on, if this is a proposal and this node knows the decision and has not refused it.
+    /// The root of the block that the cluster has decided on. `None` if the duty is not a block proposal, if this node does not know the
+    /// decision, or if this node has rejected the block.
     pub decided_block: Option<Root>,
 }
 
@@ -143,13 +144,14 @@ pub struct Engine {
     beacon: beacon_nodes::BeaconWatch,
     clocks: Clocks,
     doppelganger: Option<DoppelgangerCheck>,
-    /// The slot in which the doppelganger check ended, and the reason for which it held signatures back.
+    /// The slot in which the doppelganger check ended, and the `Reason` to report for the duties that it blocked until then.
     doppelganger_ended: Option<(Slot, Reason)>,
     brake: Brake,
     /// See [`Input::SharesContradicted`].
     are_shares_contradicted: bool,
     duties: Duties,
-    /// Whether a request for a permit was withheld because this node was not allowed to sign.
+    /// True if a request for slashing protection's permission to sign is on hold, because this node was not allowed to sign at the time.
+    /// Such requests are retried once the node may sign again.
     has_withheld: bool,
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
@@ -158,7 +160,7 @@ pub struct Engine {
     doublings: BTreeMap<DutyKind, u32>,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
-    /// The priorities that the nodes have in common, from the latest agreement.
+    /// The versions, protocols and block types that the nodes have in common, as last agreed through Charon's priority protocol.
     common: Option<Arc<CommonPriorities>>,
     selections: Selections,
     /// The running jobs, each with the slot in which it started.
@@ -172,7 +174,7 @@ pub struct Engine {
 
 /// The context of a worker's job, which the engine needs to handle the outcome.
 enum Job {
-    /// Combining the duty's partial signatures for these assignments.
+    /// Combining the duty's partial signatures. Each entry of `assignments` identifies one signature, by validator and sync subcommittee.
     Combine { duty: Duty, assignments: Vec<Assignment>, since: Time },
     /// Verifying a submission of the validator client.
     Submission { request: RequestId, items: Vec<SubmittedItem> },
@@ -200,7 +202,8 @@ enum SubmittedItem {
         key: GroupKey,
         signing_root: Root,
         partial: Partial,
-        /// The selection proof of an aggregate or a contribution, unless it is known to be the complete proof.
+        /// The selection proof embedded in a submitted aggregate or sync contribution, which needs verifying too. `None` if there is none,
+        /// or if it equals the combined selection proof that this node already has.
         proof: Option<Box<submit::EmbeddedProof>>,
     },
 }
@@ -533,10 +536,11 @@ impl Engine {
         })
     }
 
-    /// Marks these assignments as expected for the duty, and emits an event for each new one.
+    /// Marks signatures as expected for the duty, and emits an event for each new one. Each assignment identifies one signature, by
+    /// validator and sync subcommittee.
     ///
-    /// An assignment may already be done: a node that has just started publishes any signature that its peers' partial signatures complete,
-    /// even before it knows its duties.
+    /// A signature that has already been published is marked as done right away. This can happen after startup: the node combines and
+    /// publishes its peers' partial signatures even before it knows its duties.
     fn expect_assignments(&mut self, duty: Duty, assignments: Vec<Assignment>, out: &mut Vec<Output>) {
         for assignment in assignments {
             let state = self.duties.state(duty);

@@ -52,7 +52,7 @@ pub enum EngineEvent {
     BeaconNode {
         /// The beacon node.
         source: BeaconNodeId,
-        /// Its new condition.
+        /// The beacon node's new condition.
         condition: Condition,
     },
     /// The cluster's beacon nodes disagree on the checkpoints, or a node has changed sides. An empty list means that the split is over.
@@ -171,7 +171,7 @@ pub enum EngineEvent {
         duty: Duty,
         /// The number of group signatures.
         count: usize,
-        /// How long combining them took, in nanoseconds.
+        /// How long it took to combine the partial signatures into these group signatures, in nanoseconds.
         duration_ns: i64,
     },
     /// A validator is expected to do the duty.
@@ -226,7 +226,7 @@ pub enum EngineEvent {
     RunsTwice {
         /// The new status.
         status: DuplicateStatus,
-        /// The peers that report a duplicate.
+        /// The peers that report a second process running with this node's identity.
         peers: Vec<PeerIndex>,
         /// The oldest other process.
         other: Option<InstanceId>,
@@ -242,7 +242,8 @@ pub enum EngineEvent {
     },
     /// The peer is back to running a single process.
     PeerRunsOnce(PeerIndex),
-    /// The slashed validators that currently keep the brake engaged. If the list is empty, the node signs again.
+    /// The slashed validators that currently keep this node from signing (the brake), because the operator has not acknowledged them. If
+    /// the list is empty, the node signs again.
     Brake(Vec<eth::ValidatorIndex>),
 }
 
@@ -346,8 +347,8 @@ pub struct Tally {
     pub expected: usize,
     /// How many of the expected validators completed the duty.
     pub done: usize,
-    /// The distinct reasons why the remaining validators missed the duty.
+    /// The distinct reasons why expected validators missed the duty.
     pub missed: BTreeSet<Reason>,
-    /// For each peer, in operator order, the number of validators for which its partial signature arrived, even if late.
+    /// How many validators each peer sent a partial signature for, in operator order. Late signatures count too.
     pub partials: Vec<usize>,
 }

@@ -14,8 +14,8 @@ pub(crate) struct WholeBlocks {
     pub(crate) own: Option<Arc<Proposal>>,
     /// Whether this node has sent its own block's payload envelope to its peers (Gloas).
     pub(crate) is_sent: bool,
-    /// The first full block received from each peer. From Gloas on, this is the block with its envelope, which may arrive before the
-    /// decision. Before Gloas, it is the copy that this node requested.
+    /// The first full block received from each peer. From Gloas on, this is the block with its payload envelope, and may arrive before
+    /// consensus has decided. Before Gloas, a peer sends its full block only when this node requests it in order to publish it.
     pub(crate) of_peers: BTreeMap<PeerIndex, Arc<Proposal>>,
     /// Whether this node has requested a copy of the decided block.
     pub(crate) is_requested: bool,

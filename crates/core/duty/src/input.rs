@@ -35,13 +35,14 @@ pub enum Input {
     Builders(cluster::builders::BuilderList),
     /// Sets whether the node accepts builder blocks. Sent when a node without its own setting follows a change among its peers.
     TakesBuilders(bool),
-    /// The brake record from disk. Sent at startup, and when the operator acknowledges a slashing.
+    /// The stored state of the brake, which stops signing after a slashing: the slashed validators, and those that the operator has
+    /// acknowledged. Sent at startup, and when the operator acknowledges a slashing.
     Brake(BrakeRecord),
     /// Whether more than f peers indicate that this node's key shares have been replaced. While true, the node signs no attestations or
     /// blocks.
     SharesContradicted(bool),
-    /// The peers that may know of a key share expiry that this restored node has missed. Their attestations do not end its doppelganger
-    /// check.
+    /// The peers whose attestations do not count towards ending this node's doppelganger check after a restore from backup. The restored
+    /// key shares may have expired since the backup, and these peers may know of that expiry.
     DoubtedPeers(BTreeSet<PeerIndex>),
     /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
@@ -56,8 +57,8 @@ pub enum Input {
         /// The head.
         head: Head,
     },
-    /// The result of polling a beacon node's sync status. The caller polls each one every slot, but a spare only while
-    /// [`Ranking::needs_spares`](crate::beacon_nodes::Ranking::needs_spares) is set.
+    /// The result of polling a beacon node's sync status. The caller polls each beacon node every slot. Spare beacon nodes, which stay idle
+    /// while the others are healthy, are polled only while [`Ranking::needs_spares`](crate::beacon_nodes::Ranking::needs_spares) is set.
     SyncStatus {
         /// The beacon node.
         source: BeaconNodeId,
@@ -68,7 +69,7 @@ pub enum Input {
     Clients {
         /// The beacon node.
         source: BeaconNodeId,
-        /// The clients. An omitted client keeps its previous value.
+        /// The beacon node's consensus client and execution client. If either is omitted, the engine keeps its previous value.
         clients: Clients,
     },
     /// The response to [`crate::Output::PollCheckpoints`].
@@ -89,7 +90,8 @@ pub enum Input {
         /// Metadata that the beacon node returned with the value.
         info: FetchInfo,
     },
-    /// The beacon node has returned no value. For a payload attestation this also means that it has seen no block of the slot.
+    /// The beacon node did not return the data requested for a duty. For a payload attestation, this input is also sent if the beacon node
+    /// has seen no block for the slot.
     FetchFailed {
         /// The duty it was fetched for.
         duty: Duty,
@@ -127,7 +129,7 @@ pub enum Input {
     Published {
         /// The duty that was published.
         duty: Duty,
-        /// The assignments that the publication covers.
+        /// The validators whose signed messages were submitted, each with its subcommittee if it has one.
         assignments: Vec<Assignment>,
         /// Whether the beacon node has accepted the publication.
         accepted: bool,
@@ -169,7 +171,7 @@ pub enum Input {
 
     /// The response to [`crate::Output::ExchangePriorities`]. Not sent if the priorities could not be scored.
     Priorities {
-        /// The slot of the exchange.
+        /// The slot that identifies the priority exchange, as given in the request.
         slot: Slot,
         /// The priorities that the nodes have in common.
         value: Value,
@@ -181,10 +183,10 @@ pub enum Input {
         /// The measurement.
         sample: ClockSample,
     },
-    /// The result of comparing the machine's wall time with the node's clock. Send it once a second, since the engine counts these inputs.
-    /// It may be omitted while the two clocks are equal.
+    /// Reports the difference between the machine's wall time and the node's monotonic clock. While they differ, send this once a second,
+    /// because the engine counts these inputs to measure how long the difference has lasted. While they are equal, it need not be sent.
     WallTime {
-        /// How far wall time is ahead, in nanoseconds.
+        /// How far wall time is ahead of the node's monotonic clock, in nanoseconds.
         ahead_ns: i64,
     },
 
@@ -203,7 +205,8 @@ pub enum Input {
         submission: Submission,
     },
 
-    /// The response to [`crate::Output::Consult`]. The ledger has recorded nothing.
+    /// The response to [`crate::Output::Consult`]: which validators the slashing ledger would refuse to let sign the value. This was a dry
+    /// run, so the ledger has recorded nothing.
     Consulted {
         /// The duty for which the value was checked.
         duty: Duty,
@@ -238,7 +241,8 @@ pub enum Input {
     },
     /// The peer is connected, but does not speak the protocol of the rollback check.
     WatermarksUnsupported(PeerIndex),
-    /// The result of [`crate::Output::FastForward`]: the validators whose ledger floors were raised. The change is already on disk.
+    /// The result of [`crate::Output::FastForward`]: the validators for which the slashing ledger raised its floor, the limit at or below
+    /// which it refuses to sign. The change is already on disk.
     FastForwarded(Result<Vec<Behind>, Rejection>),
 
     /// The outcome of [`crate::Output::Verify`].
@@ -270,8 +274,9 @@ pub struct FetchInfo {
     pub payload_gwei: Option<u64>,
     /// The proposer's consensus reward for the block in Gwei, if the beacon node reports it.
     pub consensus_gwei: Option<u64>,
-    /// Whether the block returned by [`crate::chain::block_to_verify`] is optimistic, either at the beacon node that the request was
-    /// addressed to, or otherwise at all that know the block. False if there is no block to verify, or if it is unknown.
+    /// Whether the block returned by [`crate::chain::block_to_verify`] is optimistic. If the request was addressed to one beacon node, this
+    /// is that node's view. Otherwise it is true only if every beacon node that knows the block considers it optimistic. False if there is
+    /// no block to verify, or if the block is unknown.
     pub is_optimistic: bool,
     /// The full block with its payload and blobs, if [`crate::chain::block_to_propose`] blinded it for consensus.
     pub whole_block: Option<Arc<Proposal>>,
@@ -358,26 +363,28 @@ pub struct ProposerSlot {
 /// Whether the local beacon node knows a block and has verified it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockStatus {
-    /// The beacon node does not know the block, or the duty may not build on the block or attest to it.
+    /// The beacon node does not know the block. Also used for a block that the duty is not allowed to build on or attest to, such as one
+    /// from a later slot.
     Unknown,
     /// The beacon node knows the block, but its execution client has not verified the payload yet. This is not enough to sign.
     Optimistic,
     /// The beacon node knows the block and has verified it.
     Known {
-        /// Whether it is the block of the duty's own slot.
+        /// Whether the block is from the duty's own slot.
         is_of_slot: bool,
     },
 }
 
-/// A block's position in the local beacon node's chain. The default never causes a value to be rejected. It represents a block at the tip
-/// of that chain, or a position that the beacon node could not report.
+/// A block's position in the local beacon node's chain. The default position is used for a block at the tip of that chain, and when the
+/// beacon node could not report a position. It never causes a consensus value to be rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockPosition {
     /// For a proposed block's parent: how many verified blocks the chain has after it and before the duty's slot, capped at
     /// [`BlockPosition::MOST_LATER_BLOCKS`].
     pub later_blocks: u8,
-    /// For an attestation's head: the block itself or its latest ancestor at or before the first slot of the duty's epoch. `None` if the
-    /// block shares that ancestor with the beacon node's head.
+    /// For an attestation's head block: the target checkpoint root on that block's branch. This is the latest block of the branch at or
+    /// before the first slot of the duty's epoch, and may be the head block itself. `None` if the beacon node's own head has the same
+    /// checkpoint.
     pub checkpoint: Option<Root>,
 }
 
@@ -438,7 +445,8 @@ pub enum ClientQuery {
     },
     /// The complete selection proofs for these partial proofs. The request also submits the partial proofs.
     CommitteeSelections(Vec<BeaconCommitteeSelection>),
-    /// The complete sync subcommittee selection proofs for these partial proofs. The request also submits the partial proofs.
+    /// Submits the validator client's partial sync committee selection proofs, and requests the complete proofs that are combined from all
+    /// nodes' partial ones.
     SyncSelections(Vec<SyncCommitteeSelection>),
     /// Which of these validators aggregate, according to their complete selection proofs. The request also submits the partial proofs.
     Aggregators(Vec<AggregatorQuery>),
@@ -459,7 +467,7 @@ pub enum ClientQuery {
     SyncHead {
         /// The current slot.
         slot: Slot,
-        /// The head of the local beacon node, which that node has verified.
+        /// The local beacon node's head. The beacon node has verified it, so it is not optimistic.
         local: Root,
     },
 }

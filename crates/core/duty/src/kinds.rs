@@ -53,7 +53,8 @@ pub(crate) struct View<'a> {
 
 /// The behaviour that is specific to one kind of duty. By default, a kind has nothing to agree on, to sign or to publish.
 pub(crate) trait Steps: Sync {
-    /// Returns the assignments for which this node would perform the duty.
+    /// Returns the signatures that this node expects for the duty: one `Assignment` per validator, or several if the validator signs for
+    /// several subcommittees or builders.
     fn assignments(&self, _view: View<'_>, _slot: Slot) -> Vec<Assignment> {
         Vec::new()
     }
@@ -63,7 +64,8 @@ pub(crate) trait Steps: Sync {
         false
     }
 
-    /// Returns the prerequisite from another duty that is still missing, for one assignment or for the whole duty.
+    /// Returns why the duty cannot proceed, if it still lacks a result from another duty. Checks only the validator in `_assignment` if one
+    /// is given, and otherwise the whole duty.
     fn missing(&self, _view: View<'_>, _slot: Slot, _assignment: Option<&Assignment>) -> Option<Reason> {
         None
     }
@@ -93,12 +95,14 @@ pub(crate) trait Steps: Sync {
         None
     }
 
-    /// Whether a peer's partial signature may belong to the duty, as far as this node can check without the decision.
+    /// Whether a peer's signed message is plausible for this duty, slot and validator. Runs only the checks that do not need the value
+    /// decided in consensus.
     fn is_signed(&self, _view: View<'_>, _slot: Slot, _key: &GroupKey, _signed: &Signed) -> bool {
         false
     }
 
-    /// Returns the validators for which this share has reached its limit of pending signatures, and so may not sign this slot's duty.
+    /// Returns the validators for which no signature from this key share is accepted in this slot, because the node already stores too many
+    /// pending ones from that share. Such a limit applies to exits, which never expire.
     fn used_up(&self, _view: View<'_>, _slot: Slot, _share: ShareIndex) -> BTreeSet<GroupKey> {
         BTreeSet::new()
     }
@@ -227,7 +231,7 @@ impl<'a> View<'a> {
         state.into_iter().flat_map(|state| state.signatures.all_complete())
     }
 
-    /// The complete signatures of a duty, without their messages.
+    /// Returns the group signatures that have been combined for a duty so far. The signed messages are not included.
     pub(crate) fn signatures(
         self,
         slot: Slot,
@@ -277,7 +281,8 @@ pub(crate) fn is_subcommittee(subcommittee: SubcommitteeIndex) -> bool {
     subcommittee.0 < eth::SYNC_SUBCOMMITTEES
 }
 
-/// Bundles all complete signatures into a single publication. Returns none if there are no signatures.
+/// Builds one `Publication` from all of a duty's combined group signatures. Returns it with the assignments that it covers, or an empty
+/// list if there is nothing to publish.
 fn together<T>(
     complete: Vec<(Assignment, Complete)>,
     signed: impl Fn(&Assignment, Complete) -> Option<T>,

@@ -1,12 +1,12 @@
-//! Detects a node that leads more of the cluster's recent block proposals than the leader rotation gives it.
+//! Detects a node that was the consensus leader for more of the cluster's recent blocks than the leader rotation assigns to it.
 //!
-//! A block's leader can lose the block, or keep its fees through a builder. Leader rotation limits that to one block in n, but only if no
-//! node leads in place of others.
+//! The leader chooses the block, so it can make the cluster miss the proposal, or divert the fees to itself through a builder. Rotation
+//! limits a malicious node to one block in n, but only if it does not also take over other nodes' turns.
 
 use qbft::PeerIndex;
 
-/// The minimum number of blocks beyond its turns for a node's share to count as skewed. Any slow leader occasionally gives another node one
-/// extra block.
+/// A node is flagged only if it led at least this many more blocks than the leader rotation assigned to it. One extra block is normal,
+/// because another node takes over whenever a leader is slow.
 const LEAST_EXCESS: usize = 2;
 
 /// How many of the cluster's recent blocks a node has led, compared with how often it was its turn.
@@ -16,13 +16,13 @@ pub struct LeaderShare {
     pub leader: PeerIndex,
     /// The number of blocks that the node led.
     pub led: usize,
-    /// The number of blocks for which it was the first available leader in the rotation.
+    /// The number of blocks that the node was supposed to lead, as the first available node in the leader rotation.
     pub turns: usize,
-    /// The total number of blocks compared.
+    /// The number of recent blocks over which `led` and `turns` were counted.
     pub blocks: usize,
 }
 
-/// Which node led a decided block, and whose turn it was.
+/// For one decided block: the node that actually proposed it as consensus leader, and the node that the leader rotation had chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lead {
     /// The first available node in the leader rotation.
@@ -32,11 +32,11 @@ pub struct Lead {
 }
 
 impl LeaderShare {
-    /// How many of the latest blocks are compared.
+    /// How many of the cluster's latest blocks are examined to find a node that leads too often.
     pub const BLOCKS: usize = 32;
 
-    /// Returns the share of the latest block's leader, if it led out of turn and has led at least 50% more blocks than it had turns.
-    /// `leads` lists the cluster's blocks, newest first.
+    /// Checks whether the consensus leader of the latest block leads too often, and if so returns its counts. That is the case if it led
+    /// this block out of turn, and has led at least 50% more blocks than it had turns. `leads` lists the cluster's blocks, newest first.
     pub fn if_skewed(leads: &[Lead]) -> Option<LeaderShare> {
         let leads = &leads[..leads.len().min(LeaderShare::BLOCKS)];
         let Lead { turn, leader } = *leads.first()?;

@@ -18,16 +18,19 @@ pub(crate) struct Progress {
     pub(crate) randao_incomplete: bool,
     /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
-    /// The beacon node that reported the duties was missing blocks, so its duties may differ from the peers' and the chain's. Used only in
-    /// duty reports: a validator client sees unknown duties as a server error, and a missing aggregate must not look like a failing node.
+    /// The beacon node that reported the duties was missing blocks, so its duties may differ from the peers' and the chain's.
+    ///
+    /// Used only in duty reports, where it can change the reason to `DutiesUnknown`. A validator client would get that reason as a server
+    /// error, which would make a missing aggregate look like a failing node.
     pub(crate) duties_from_lagging_node: bool,
     /// How many different roots the shares have signed.
     pub(crate) roots: usize,
-    /// How many shares have signed anything.
+    /// How many key shares have provided a partial signature, over any root.
     pub(crate) shares: usize,
     /// The number of partial signatures needed for a group signature.
     pub(crate) threshold: usize,
-    /// What this duty still needs from other duties: selections, the decided attestation or a sync committee message.
+    /// Set if this duty still lacks a result from another duty. The reason names the missing result: the selection proofs, the decided
+    /// attestation data, or a sync committee message.
     pub(crate) prerequisite: Option<Reason>,
     /// What delayed the duty.
     pub(crate) delays: Delays,
@@ -46,19 +49,20 @@ pub(crate) struct Delays {
     pub(crate) head_optimistic: bool,
     /// None of this node's beacon nodes is healthy, or they are missing this proposal's block although the peers' beacon nodes have it.
     pub(crate) beacon_nodes_ail: bool,
-    /// This node's beacon nodes may have assigned the validator to the wrong slot: they were unhealthy, or now report a different
-    /// validator.
+    /// This node may have expected the duty of the wrong validator. Its beacon nodes were unhealthy when the cluster decided, or no longer
+    /// list that validator for the slot.
     pub(crate) duties_in_doubt: bool,
     /// The number of peers whose partial signature arrived only after the deadline.
     pub(crate) late_shares: usize,
-    /// Why this node rejected the validator client's request, either for this duty or for the attestation that it would aggregate.
+    /// Why this node rejected the validator client's request for this duty. For an aggregation duty, the rejected request may instead be
+    /// the one for the attestation to be aggregated.
     pub(crate) turned_away: Option<MissCause<'static>>,
 }
 
 /// Why a duty was not done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MissCause<'a> {
-    /// The step at which the duty stopped, as a reason.
+    /// The reason to report, which identifies the step at which the duty stopped.
     pub(crate) reason: Reason,
     /// The ledger's rejection, if the duty stopped at the ledger.
     pub(crate) rejection: Option<&'a Rejection>,
@@ -117,8 +121,8 @@ pub(crate) fn miss_cause<'a>(
     }
 }
 
-/// Whether `reason` is what a node would see if only its own beacon node had assigned the duty to the validator, so that no peer takes
-/// part.
+/// Whether wrong duties from the local beacon node could explain `reason`. If only this node believes that the validator has the duty, no
+/// peer takes part, and the duty fails with one of these reasons.
 fn follows_from_wrong_duties(duty: Duty, reason: Reason) -> bool {
     match reason {
         Reason::OmitsValidators
@@ -132,7 +136,7 @@ fn follows_from_wrong_duties(duty: Duty, reason: Reason) -> bool {
     }
 }
 
-/// The step at which the duty stopped, whatever delayed the steps before it.
+/// Returns the step at which the duty stopped. Ignores whether a delay in an earlier step was the underlying cause.
 fn stopped_at<'a>(
     duty: Duty,
     assignment: Option<&Assignment>,
@@ -204,7 +208,8 @@ fn undecided(duty: Duty, agreement: &Agreement, progress: Progress) -> MissCause
     reason.into()
 }
 
-/// Why a decided duty that needs no permit from the ledger was not done.
+/// Returns why a non-slashable duty, such as an aggregation, was missed although consensus had decided. These duties need no permit from
+/// the slashing ledger.
 fn decided(duty: Duty, assignment: Option<&Assignment>, agreement: &Agreement, progress: Progress) -> Reason {
     let holds = |assignment: &Assignment| match agreement.decision() {
         Some(Content::Aggregator(set)) => set.contains_key(&assignment.key),

@@ -71,7 +71,7 @@ pub enum Output {
     Publish {
         /// The duty.
         duty: Duty,
-        /// The assignments that the publication covers, in the same order as its items.
+        /// The validator (and subcommittee, if any) of each item in `what`, in the same order.
         assignments: Vec<Assignment>,
         /// What to publish.
         what: Publication,
@@ -88,7 +88,8 @@ pub enum Output {
         /// The values that the message refers to, as far as this node has them. A peer that only speaks Charon's protocol gets the message
         /// only if all of them are present and can be written in Charon's encoding.
         values: Vec<Value>,
-        /// Whether to attach the draft's own value for peers on the fast protocol. They never get the other values.
+        /// Whether peers on the Phalanx-only fast protocol get the value that `draft` proposes attached to the message. They never get the
+        /// other entries of `values`.
         sends_value: bool,
     },
     /// Send a message to those of the receivers that speak the fast protocol.
@@ -120,7 +121,8 @@ pub enum Output {
         /// How far wall time is ahead, in nanoseconds.
         ahead_ns: i64,
     },
-    /// Shut the node down cleanly, so that it restarts with its clock set to wall time.
+    /// Shut the node down cleanly so that it restarts. The node's monotonic clock has diverged from the machine's wall time, and a restart
+    /// resets it to wall time.
     Restart,
 
     /// Request the highest signatures that a peer has seen from this node; respond with `WatermarkReply` or `WatermarksUnsupported`, or
@@ -138,7 +140,8 @@ pub enum Output {
         /// The reply.
         reply: WatermarkReply,
     },
-    /// Raise the ledger's floors where peers have seen more than it holds; respond with `FastForwarded`.
+    /// Make the slashing ledger refuse to sign at or below each validator's given watermark, wherever peers have seen higher signatures
+    /// from this node than the ledger has recorded; respond with `FastForwarded`.
     FastForward(Vec<(GroupKey, Watermark)>),
     /// Store the peers' watermarks for the next start. The write may be late or get lost: this node may then fail to warn a peer whose
     /// ledger was rolled back.
@@ -146,13 +149,13 @@ pub enum Output {
     /// Persist a peer's partial selection proofs, and pass them to the engine as `Partials` after a restart. Peers send them only once, up
     /// to two epochs ahead.
     StoreSelections {
-        /// The peer.
+        /// The peer that sent the proofs.
         from: PeerIndex,
         /// The peer's proofs for the cluster's validators.
         set: PartialSet,
     },
-    /// Persist the brake's slashed validators, retrying until that succeeds. The brake stays engaged meanwhile, and after a crash the
-    /// peers' reports engage it again.
+    /// Persist the slashed validators that have stopped this node's signing (the brake), retrying until that succeeds. Signing stays
+    /// stopped meanwhile. After a crash, the peers' reports of the slashing stop it again.
     StoreBrake(BrakeRecord),
     /// Delete a marker file, if it exists. If that fails, the next start merely repeats an unnecessary precaution.
     DeleteMarker(Marker),
@@ -167,9 +170,9 @@ pub enum Output {
         response: ClientResponse,
     },
 
-    /// Check a request against the ledger without recording it; respond with `Consulted`.
+    /// Check whether the slashing ledger would permit signing a proposed value, without recording anything; respond with `Consulted`.
     Consult {
-        /// The duty that the value was proposed for.
+        /// The duty whose proposed consensus value is being checked.
         duty: Duty,
         /// The hash of the value being validated.
         value: Hash,
@@ -202,8 +205,8 @@ pub enum Output {
     Event(EngineEvent),
 }
 
-/// A marker file in the data directory. While it exists, the node takes a precaution at every start, until the engine finds that
-/// unnecessary.
+/// A marker file in the data directory, which makes a safety check survive restarts. While the file exists, the node runs that check at
+/// every start. The engine requests its deletion once the check is no longer needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marker {
     /// The doppelganger check has not ended.

@@ -16,21 +16,23 @@ use crate::{Assignment, Combination, Combine, Duty, DutyKind, Partial, PartialSe
 #[derive(Debug, Default)]
 pub(crate) struct PartialSignatures {
     assignments: BTreeMap<Assignment, Gathered>,
-    /// How many assignments one share may sign for. If only one validator has the duty, this keeps a peer from exhausting memory with
-    /// signatures for other validators.
+    /// The maximum number of entries in `assignments` (validator and subcommittee pairs) that one key share may sign. For a duty that only
+    /// one validator has, this keeps a peer from exhausting memory by sending signatures for many other validators.
     max_assignments: usize,
     /// Whether a share's signature may be replaced. This is true only for proposer preferences, because a reorganisation changes the
     /// block on which they depend.
     may_change: bool,
-    /// The completed assignments in compact form, sorted. They took five times the memory in `assignments`. `None` until the duty is over.
+    /// Compact records of the completed entries, sorted. Entries move here from `assignments`, where they take five times the memory.
+    /// `None` until the duty is over.
     settled: Option<Box<[Settled]>>,
 }
 
-/// For how many validators a share can sign the RANDAO reveal or the proposer preferences of one slot. Nodes sign these before the
-/// slot, and a reorganisation of the chain may then make another validator the proposer.
+/// The maximum number of validators for which one key share may sign a slot's RANDAO reveal or proposer preferences. More than one is
+/// allowed because nodes sign these before the slot, and a reorg may then make another validator the proposer.
 const PROPOSERS: usize = 4;
 
-/// The signatures collected for one assignment. A node holds about seven of these per validator, so the layout is kept small.
+/// The signatures collected for one validator (and subcommittee, if any) in one duty. A node holds about seven of these per validator, so
+/// the layout is kept small.
 #[derive(Debug, Default)]
 struct Gathered {
     /// The partial signatures, sorted by share index, with no spare capacity.
@@ -39,8 +41,8 @@ struct Gathered {
     culprits: Box<[ShareIndex]>,
     /// The signing root that is being combined, and the number of partial signatures used.
     combining: Option<Box<(Root, usize)>>,
-    /// The number of partial signatures in the last attempt to combine that found no culprit. Another attempt needs more, because the
-    /// same signatures would fail again.
+    /// How many partial signatures were used in the last attempt to combine them, if that attempt identified no invalid one. The next
+    /// attempt waits for more signatures than this, because the same ones would fail again.
     fruitless: usize,
     complete: Option<Box<Complete>>,
     /// Whether the beacon node accepted the complete signature.
@@ -50,19 +52,19 @@ struct Gathered {
 #[derive(Debug)]
 struct Stored {
     share: ShareIndex,
-    /// The signing root and the message, shared between shares that signed the same message. `None` if they equal those of the complete
-    /// signature.
+    /// The signing root and the message. Shares that signed the same message point to one allocation. `None`, to save memory, if the same
+    /// root and message are already stored with the combined signature.
     message: Option<Arc<(Root, Signed)>>,
     signature: SignatureBytes,
 }
 
-/// The compact record that remains of an assignment with a complete signature once its duty is over.
+/// A compact record of one validator's combined signature. It replaces the `Gathered` entry once the duty is over.
 #[derive(Debug)]
 struct Settled {
     assignment: Assignment,
     signature: SignatureBytes,
-    /// For a published attestation, the root that each share signed, sorted by share index. Late shares still count as participation.
-    /// `None` for a selection proof.
+    /// For a published attestation, the root that each key share signed, sorted by share index. It is kept so that a partial signature that
+    /// arrives late still counts as participation. `None` for a selection proof.
     signers: Option<Box<[(ShareIndex, Root)]>>,
 }
 
@@ -102,7 +104,7 @@ pub(crate) enum Added {
     Known,
     /// The share has already signed a different message, or produced an invalid signature.
     Conflicting,
-    /// The share has already signed for the maximum number of other assignments that this duty can have.
+    /// The key share has already signed for as many other validators (or subcommittees) as this duty allows.
     OtherValidator,
 }
 
@@ -189,16 +191,16 @@ impl PartialSignatures {
         ready
     }
 
-    /// Compacts each completed assignment to just its group signature, and accepts no more partial signatures for it. Used for selection
-    /// proofs that have been reported and will not be resent.
+    /// Shrinks each entry that has a group signature to just that signature, and accepts no more partial signatures for it. Used for
+    /// selection proofs once the duty's outcome has been reported and they will not be resent.
     pub(crate) fn keep_only_complete(&mut self) {
         self.settle(|assignment, gathered| {
             Some(Settled { assignment, signature: gathered.complete.as_ref()?.signature, signers: None })
         });
     }
 
-    /// Compacts each published assignment to its group signature and the root that each share signed. Used for attestations that will not
-    /// be resent.
+    /// Shrinks each published entry to save memory. Only the group signature and the root that each key share signed are kept. Used for
+    /// attestations that will not be resent.
     pub(crate) fn keep_only_signers(&mut self) {
         self.settle(|assignment, gathered| {
             if !gathered.is_published || !gathered.culprits.is_empty() {
@@ -210,7 +212,8 @@ impl PartialSignatures {
         });
     }
 
-    /// Replaces each assignment for which `remains` returns a compact record with that record. Only the first call has an effect.
+    /// Calls `remains` on each entry. If it returns a compact record, that record replaces the entry. Only the first call of this method
+    /// has an effect.
     fn settle(&mut self, remains: impl Fn(Assignment, &Gathered) -> Option<Settled>) {
         if self.settled.is_none() {
             let mut settled = Vec::with_capacity(self.assignments.len());
@@ -229,7 +232,7 @@ impl PartialSignatures {
         self.settled.as_ref()?.get(self.place_of(assignment)?)
     }
 
-    /// Records that the beacon node accepted the assignment's complete signature.
+    /// Records that the beacon node accepted the message with this validator's group signature.
     pub(crate) fn publish(&mut self, assignment: &Assignment) {
         if let Some(gathered) = self.assignments.get_mut(assignment) {
             gathered.is_published = true;
@@ -286,25 +289,26 @@ impl PartialSignatures {
         settled.chain(self.all_complete().map(|(assignment, complete)| (assignment, &complete.signature)))
     }
 
-    /// Returns the complete signatures with their messages, for publication. Compacted (`Settled`) assignments are not included.
+    /// Returns the combined group signatures with their messages, for publication. Entries that were compacted after the duty ended have no
+    /// message, and are left out.
     pub(crate) fn all_complete(&self) -> impl Iterator<Item = (&Assignment, &Complete)> {
         self.assignments
             .iter()
             .filter_map(|(assignment, gathered)| Some((assignment, gathered.complete.as_deref()?)))
     }
 
-    /// Returns how many different roots the shares have signed for the assignment.
+    /// Returns how many different roots the key shares have signed for the validator and subcommittee in `assignment`.
     pub(crate) fn roots(&self, assignment: &Assignment) -> usize {
         let messages = self.assignments.get(assignment).into_iter().flat_map(Gathered::messages);
         messages.map(|(root, _)| root).collect::<BTreeSet<Root>>().len()
     }
 
-    /// Returns the largest number of different roots that the shares have signed for any one assignment.
+    /// Returns the largest number of different roots that the key shares have signed for any one validator and subcommittee.
     pub(crate) fn most_roots(&self) -> usize {
         self.assignments.keys().map(|assignment| self.roots(assignment)).max().unwrap_or_default()
     }
 
-    /// Returns the shares that have signed for the assignment.
+    /// Returns the key shares that have signed for the validator and subcommittee in `assignment`.
     pub(crate) fn shares(&self, assignment: &Assignment) -> Vec<ShareIndex> {
         let signers =
             self.settled(assignment).and_then(|settled| settled.signers.as_ref()).into_iter().flatten();
@@ -312,7 +316,8 @@ impl PartialSignatures {
         signers.map(|(share, _)| *share).chain(stored.map(|stored| stored.share)).collect()
     }
 
-    /// How the share's signature over the root compares with the stored one.
+    /// Compares a partial signature with the one that is already stored for the same `share` and `assignment`, if any. Returns whether it
+    /// is new, a duplicate, or in conflict.
     pub(crate) fn signature_status(
         &self,
         assignment: &Assignment,
@@ -359,7 +364,8 @@ impl PartialSignatures {
         own.collect()
     }
 
-    /// For each assignment, returns a message that at least `shares` shares have signed, if there is one.
+    /// For each validator and subcommittee, returns a message that enough key shares have signed, if there is one. `shares` is the minimum
+    /// number of signers.
     pub(crate) fn signed_alike(&self, shares: usize) -> Vec<(GroupKey, Signed)> {
         let alike = |(assignment, gathered): (&Assignment, &Gathered)| {
             let (root, _) = gathered.root_with(shares)?;
@@ -415,8 +421,10 @@ impl Gathered {
         }
     }
 
-    /// Returns the signed message with this signing root. Fields that the signature does not cover may differ between shares. The first
-    /// share's are used, and the publishing node prefers the values that it knows itself. A full block is preferred to its bare root.
+    /// Returns the signed message with this signing root. A full block is preferred to its bare root.
+    ///
+    /// Fields that the signature does not cover may differ between key shares, and are taken from the first matching share. When it
+    /// publishes, the node prefers its own data for those fields.
     fn over(&self, root: Root) -> Option<Signed> {
         let signed = self.messages().filter(|message| message.0 == root).map(|(_, signed)| signed);
         signed.min_by_key(|signed| matches!(signed, Signed::BlockRoot { .. })).cloned()
@@ -432,8 +440,9 @@ impl Gathered {
     }
 }
 
-/// Whether two messages and their signing roots are identical, including the fields that a signature does not cover. Only the kinds that
-/// every validator signs are compared, since the others are too rare to be worth deduplicating.
+/// Whether two messages and their signing roots are identical, so that one stored copy can serve both. Fields that a signature does not
+/// cover are compared too. Always false except for attestations, sync committee messages and selection proofs: other kinds are too rare for
+/// the memory to matter.
 fn are_alike((root, signed): (Root, &Signed), (other_root, other): (Root, &Signed)) -> bool {
     use Signed::{Attestation, CommitteeSelection, SyncMessage, SyncSelection};
     root == other_root

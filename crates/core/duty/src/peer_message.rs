@@ -57,7 +57,7 @@ pub enum PeerMessage {
     SyncHead {
         /// The slot of the sync committee messages.
         slot: Slot,
-        /// The head.
+        /// The head block for the sender's sync committee messages in `slot`.
         head: SyncHead,
     },
 }
@@ -93,8 +93,8 @@ pub struct PeerStatus {
     pub is_leaving: bool,
     /// When the status was sent, by the sender's clock.
     pub sent_at: Time,
-    /// Lets the receiver measure the round-trip time: the `sent_at` of the receiver's latest status, plus how long the sender has held that
-    /// status. On arrival, the receiver's clock is one round trip ahead of this.
+    /// A timestamp from which the receiver computes the round-trip time, by subtracting it from its own clock on arrival. It is the
+    /// `sent_at` of the receiver's latest status, plus the time since the sender received that status.
     pub echo: Option<Time>,
 }
 

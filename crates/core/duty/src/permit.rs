@@ -13,7 +13,8 @@ use crate::{Content, Duty, DutyKind, Reason, Signed};
 /// How long to wait before a permit is requested again from a ledger that could not write.
 const RETRY_MS: i64 = 500;
 
-/// The state of the permit for one decision.
+/// The state of the slashing ledger's permit to sign a duty's decided value. The ledger grants a permit only after it has recorded the
+/// messages on disk.
 #[derive(Debug)]
 pub(crate) enum PermitStatus {
     /// The duty is not slashable, so it needs no permit.

@@ -12,8 +12,8 @@ use qbft::PeerIndex;
 /// The maximum number of proposer preferences kept per slot. Each reorg that changes the dependent root adds one entry.
 const MAX_BRANCHES: usize = 8;
 
-/// The published proposer preferences, and those that peers have signed. The owner passes only slots within a few epochs, and calls
-/// [`Preferred::forget_before`].
+/// The published proposer preferences, and those that peers have signed. This type does not limit its own size: the caller must pass only
+/// slots within a few epochs of the present, and must call [`Preferred::forget_before`].
 #[derive(Clone, Debug, Default)]
 pub struct Preferred {
     /// The published preferences of each slot, ordered by when they were last published.
@@ -27,8 +27,9 @@ fn is_same_proposal(one: &ProposerPreferences, other: &ProposerPreferences) -> b
 }
 
 impl Preferred {
-    /// Records fully signed proposer preferences, and returns the ones to publish. If the proposal already has preferences, those earlier
-    /// ones are returned.
+    /// Records fully signed proposer preferences, and returns the preferences to publish. These are `complete`, unless preferences for the
+    /// same slot, validator and dependent root were recorded earlier. In that case the earlier ones are returned, because the network
+    /// accepts only the first.
     pub fn publish(
         &mut self,
         key: GroupKey,
@@ -55,7 +56,8 @@ impl Preferred {
         self.published.get(&slot)?.last().map(|(_, one)| *one)
     }
 
-    /// All published proposer preferences. Publishing them in this order restores them.
+    /// Returns all published proposer preferences. Passing them to `publish` in the returned order rebuilds the same record of published
+    /// preferences.
     pub fn all(&self) -> impl Iterator<Item = &(GroupKey, SignedProposerPreferences)> {
         self.published.values().flatten()
     }
@@ -65,12 +67,14 @@ impl Preferred {
         self.of_peers.entry(signed.proposal_slot).or_default().insert(peer, signed);
     }
 
-    /// Whether this node should fall back from the scheduled gas limit in `wanted` to the one in the validator's registration.
+    /// Whether this node should sign the gas limit from the validator's registration instead of the scheduled gas limit in `wanted`. True
+    /// if no preferences are published yet, and a peer has signed the same preferences with any other limit.
     ///
-    /// Earlier releases, validator clients and nodes whose beacon node has a different schedule do not sign the scheduled limit. The
-    /// registered limit is the only one that all nodes know, and proposer preferences with that limit are better than none. So a node falls
-    /// back if nothing is published and a peer has signed any other limit. Peers that agree are not counted, because their signatures may
-    /// be invalid. Call this only after the peers have had time to sign, or the fastest peer decides alone.
+    /// Some signers do not use the scheduled limit: earlier releases, validator clients, and nodes whose beacon node has a different
+    /// schedule. The registered limit is the only one that all nodes know, and preferences with that limit are better than none.
+    ///
+    /// It does not matter how many peers signed the scheduled limit, because their signatures may be invalid. Call this only after the
+    /// peers have had time to sign, or the fastest peer decides alone.
     pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {
         let has_other_limit = |signed: &ProposerPreferences| {
             signed != wanted

@@ -19,8 +19,8 @@ const ASSUMED_ROUND_TRIP_NS: i64 = 300_000_000;
 /// Measured round-trip times are capped at this value.
 const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 
-/// The round timeout for an 800 ms round trip, above which links count as slow. On slower links, a proposal no longer arrives within the
-/// one second that the QBFT timer allows per round.
+/// Links count as slow if the round timeout derived from them exceeds this value, which corresponds to a round trip of 800 ms. On slower
+/// links, a proposal no longer arrives within the one second that the QBFT timer allows per round.
 pub(crate) const SLOW_ROUND_NS: i64 = 2_500_000_000;
 
 /// A peer's round-trip time is the median of this many samples, so that one status queued behind a block has no effect.
@@ -55,8 +55,9 @@ impl Peer {
         self.status.is_none() && self.connected_at.is_some_and(|at| now >= at.plus_ms(SILENCE_MS))
     }
 
-    /// Whether the peer is treated as speaking only Charon's protocol. A peer that previously spoke the fast protocol gets time to send its
-    /// first status on a new connection. Otherwise a block requested at that moment would be sent with its blobs.
+    /// Whether the peer is treated as speaking only Charon's protocol. After a reconnect, a peer that previously spoke the fast protocol
+    /// gets time to send its first status. Without this grace period, a block that the peer requests right after reconnecting would be sent
+    /// in full, with its blobs.
     fn is_old(&self, now: Time) -> bool {
         self.is_surely_old(now) || (self.connected_at.is_some() && self.status.is_none() && !self.was_fast)
     }
@@ -86,8 +87,8 @@ impl Presence {
         }
     }
 
-    /// Records a peer's status. Returns true if this may change which consensus instances the peer is available for, or which timer they
-    /// use.
+    /// Records a peer's status message. Returns true if the status may change which consensus instances the peer takes part in, or whether
+    /// consensus should use the slow QBFT timer.
     pub(crate) fn note_status(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) -> bool {
         let peer = self.peers.entry(peer).or_default();
         if let Some(round_trip_ns) =
@@ -106,8 +107,11 @@ impl Presence {
         is_new
     }
 
-    /// Records that the peer sent a vote or a signature. A peer that does so without sending statuses speaks only Charon's protocol: its
-    /// last status came from an earlier process, and was handled only after the new connection.
+    /// Records that the peer sent a vote or a signature. If the peer's last status has expired, the peer is running but no longer sends
+    /// statuses, so it is treated as speaking only Charon's protocol.
+    ///
+    /// This happens if the peer restarted with other software, and a status from its previous process was handled only after the new
+    /// connection opened.
     pub(crate) fn note_activity(&mut self, peer: PeerIndex, now: Time) {
         if let Some(peer) = self.peers.get_mut(&peer)
             && peer.status.is_some()
@@ -118,7 +122,8 @@ impl Presence {
         }
     }
 
-    /// Returns the `echo` field for a status sent to the peer now.
+    /// Returns the timestamp to put in the `echo` field of a status sent to `peer` now. The peer uses it to measure the round-trip time. It
+    /// is the `sent_at` of the peer's latest status, plus the time since that status arrived.
     pub(crate) fn echo(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let (at, status) = self.peers.get(&peer)?.status.as_ref()?;
         Some(Time(status.sent_at.0.saturating_add(now.0.saturating_sub(at.0))))
@@ -136,8 +141,9 @@ impl Presence {
         self.those(move |peer| peer.status(now).is_some())
     }
 
-    /// Returns the peers to request a value from, in order: those that delivered votes for it, those that are sending statuses, and those
-    /// whose first status may still be in flight. A vote can overtake that status.
+    /// Returns the peers from which to request a missing consensus value, best first. First come the `senders`, which delivered votes for
+    /// the value. Next come the peers that are sending status messages, which shows that they speak the fast protocol. Last come newly
+    /// connected peers whose first status may still be in flight, since a vote can arrive before that status.
     pub(crate) fn peers_to_query(&self, senders: &[PeerIndex], now: Time) -> Vec<PeerIndex> {
         let rank = |(index, peer): (&PeerIndex, &Peer)| {
             let place = senders.iter().position(|sender| sender == index);
@@ -157,8 +163,8 @@ impl Presence {
         self.those(move |peer| peer.is_old(now))
     }
 
-    /// Returns the connected peers that have sent no status on this connection. A peer that spoke the fast protocol before may have come
-    /// back with only Charon's.
+    /// Returns the connected peers that may speak only Charon's protocol, because they have sent no status on this connection. This
+    /// includes peers that spoke the fast protocol before, since they may have restarted with other software.
     pub(crate) fn possibly_old(&self) -> impl Iterator<Item = PeerIndex> {
         self.those(|peer| peer.connected_at.is_some() && peer.status.is_none())
     }
@@ -182,7 +188,8 @@ impl Presence {
         self.peers.get(&peer).is_some_and(|peer| peer.is_old(now) || peer.status(now).is_some_and(is_ready))
     }
 
-    /// Returns the round-trip time to the slowest peer of the fastest quorum.
+    /// Returns the round-trip time within which this node can hear from enough peers to form a quorum. For example, if two peers are
+    /// needed, this is the second-lowest round-trip time.
     pub(crate) fn round_trip_ns(&self, now: Time) -> i64 {
         let mut round_trips: Vec<i64> = self.round_trips_ns(now).collect();
         round_trips.sort_unstable();
@@ -201,14 +208,17 @@ impl Presence {
         self.round_timeout_ns(now) > SLOW_ROUND_NS
     }
 
-    /// Returns the peers whose status reports slow links.
+    /// Returns the peers that report, in their latest status message, that their latency to a quorum is too high for the standard QBFT
+    /// timer.
     pub(crate) fn with_slow_lines(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.has_slow_lines))
     }
 
-    /// Returns the round timeout for a block. The nearest quorum may include a Byzantine peer that withholds its votes in order to lead the
-    /// next round, so the farthest peer also gets time to vote. The farthest peer may itself be Byzantine, so it cannot raise the timeout
-    /// above one second.
+    /// Returns the round timeout for a block.
+    ///
+    /// The timeout allows for the peer with the highest latency, not just for the fastest quorum. That quorum may include a Byzantine peer
+    /// that withholds its votes in order to lead the next round. The slowest peer may be Byzantine too, so its latency can raise the
+    /// timeout to at most one second.
     pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
     }

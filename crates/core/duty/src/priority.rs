@@ -22,7 +22,7 @@ pub const MAX_TOPICS: usize = 100;
 pub struct PeerPriorities {
     /// The peer's libp2p ID in base58. Peers are scored in the order of this ID.
     pub peer_id: String,
-    /// The duty the exchange is for.
+    /// The duty for which the nodes are exchanging their priorities.
     pub duty: crate::Duty,
     /// The peer's priorities for each topic, most preferred first.
     pub topics: Vec<Topic>,
@@ -51,7 +51,7 @@ pub struct SignedPriorities {
 pub struct CommonPriorities {
     /// The priorities that peers reported to the leader.
     pub reports: Vec<SignedPriorities>,
-    /// The scores that follow from the reports.
+    /// The scored priorities for each topic, computed from `reports`.
     pub topics: Vec<Scored>,
 }
 
@@ -62,7 +62,8 @@ impl CommonPriorities {
         topic.into_iter().flat_map(|scored| scored.priorities.iter().map(|(priority, _)| priority.as_str()))
     }
 
-    /// Returns the libp2p IDs of the peers whose signed priorities list accepted block types that exclude builder blocks.
+    /// Returns the libp2p IDs of the peers that do not accept builder blocks. These are the peers whose signed priorities have a list of
+    /// block types without the builder type.
     pub fn against_builders(&self) -> BTreeSet<&str> {
         let takes_none =
             |topic: &Topic| topic.topic == PROPOSALS && !topic.priorities.iter().any(|kind| kind == BUILDER);
@@ -79,7 +80,8 @@ impl CommonPriorities {
         self.against_builders().len() > peers.saturating_sub(threshold)
     }
 
-    /// Whether all reports are for this duty, and the scored topics follow from them. The order of the topics does not matter.
+    /// Whether this result is valid: every peer's signed priorities in `reports` are for `duty`, and scoring them again gives the scores in
+    /// `topics`. The order of the topics does not matter.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
         let reported: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
@@ -105,7 +107,7 @@ pub struct Scored {
 /// Why priorities cannot be scored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PriorityError {
-    /// There is nothing to score.
+    /// No peer sent its priorities.
     #[error("no peer sent preferences")]
     Empty,
     /// The priorities are for different duties.

@@ -53,7 +53,8 @@ pub enum Reason {
     CheckpointsDiffer,
     /// The beacon nodes returned attestation data, but have not confirmed a source and target.
     CheckpointsUnconfirmed,
-    /// The threshold is above the quorum, and this node's beacon nodes contradict the decided source checkpoint.
+    /// This node's beacon nodes contradict the decided source checkpoint. Checked only if the signing threshold is larger than the
+    /// consensus quorum, since otherwise the quorum can sign without this node.
     SourceContradicted,
     /// The duties of the slot are not known yet.
     DutiesUnknown,
@@ -67,7 +68,8 @@ pub enum Reason {
     WrongRandao,
     /// The block pays a fee recipient other than the cluster's.
     WrongFeeRecipient,
-    /// The block pays the wrong fee recipient, and the cluster had not published proposer preferences with the right one.
+    /// The block pays the wrong fee recipient, and the cluster had not announced the right fee recipient by publishing proposer
+    /// preferences.
     NoPreferences,
     /// Signing the value would be slashable.
     LedgerRefusesValue,
@@ -119,7 +121,8 @@ pub enum Reason {
     WrongPriorities,
     /// The numbers of blobs and proofs do not match the block's commitments.
     BlobsMissing,
-    /// The local beacon node has a timely block, or two blocks, after the block's parent.
+    /// The block's parent is too old. The block would skip two blocks of the local beacon node's chain, or one block that arrived in time
+    /// for its slot's attestations.
     StaleParent,
     /// The block leaves out its parent's payload, on which the local beacon node's block builds.
     ParentPayloadDropped,

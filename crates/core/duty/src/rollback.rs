@@ -83,7 +83,8 @@ pub struct WatermarkReply {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatermarkQueryId(pub u64);
 
-/// What this node has seen of its peers, and what the peers have reported about this node.
+/// The state of the rollback check, which detects an outdated slashing ledger or a second process with this node's keys. Holds the highest
+/// signatures seen from each peer, and what the peers have reported about this node's own signatures and processes.
 #[derive(Debug)]
 pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
@@ -102,8 +103,8 @@ pub(crate) struct RollbackCheck {
     pub(crate) trust: Trust,
     /// What this node was allowed to sign when `poll_clearance_change` last ran.
     previous_clearance: Clearance,
-    /// Whether the latest attestation was withheld as a possible surround vote. It could surround an attestation that is missing from the
-    /// ledger. That danger ends when the chain justifies a later source epoch.
+    /// Whether the latest attestation was withheld because its source epoch is so low that it could surround an attestation missing from
+    /// the ledger. This risk ends once the chain justifies a later source epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
     /// The timestamp in each peer's latest reply, by that peer's clock. The next query to the peer echoes this timestamp.
@@ -135,10 +136,10 @@ impl RollbackCheck {
         }
     }
 
-    /// Restores this node's record of the peers' signatures. The record was saved before the restart.
+    /// Loads the highest signatures that this node had seen from each peer, as saved before the restart.
     ///
-    /// If the node was down for at most `max_downtime_ns`, its peers resend the missed signatures. The record then has no gap, so it keeps
-    /// its original start time.
+    /// If the node was down for at most `max_downtime_ns`, its peers resend the signatures that it missed. The record then has no gap, so
+    /// it still counts as complete since `memory.since`, and not just since the restart.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {

@@ -296,7 +296,8 @@ impl Schedule {
         self.head.is_some_and(|head| Some(head.root) == self.timely)
     }
 
-    /// Whether the block that was the head in a recent slot was announced as optimistic.
+    /// Whether the latest head at or before `slot` was announced as optimistic. Only recent heads are remembered, so this is false for
+    /// older slots.
     pub(crate) fn was_optimistic(&self, slot: Slot) -> bool {
         self.optimistic.range(..=slot).next_back().is_some_and(|(_, is_optimistic)| *is_optimistic)
     }
@@ -386,16 +387,18 @@ impl Schedule {
         }
     }
 
-    /// Whether the duty may start now. A duty that signs the head starts early, as soon as the slot's block is the head, unless that head
-    /// shows that the duties have changed.
+    /// Whether the duty may start now. Attestations and sync committee messages start before their due time, as soon as the slot's block is
+    /// the head. They do not start early if a head event has shown that the known duties are outdated.
     fn may_begin(&self, window: &Window, duty: Duty, now: Time) -> bool {
         let head_is_here = self.head.is_some_and(|head| head.slot >= duty.slot);
         let is_early = signs_the_head(duty.kind) && head_is_here && !self.is_outdated(window, duty.slot);
         (is_early || now >= self.latest_begin(window, duty)) && now < window.deadline(duty)
     }
 
-    /// Returns the latest time at which the duty starts, normally its due time. Outdated attester duties wait for their replacement until
-    /// aggregates are due, because attesting in the wrong slot earns nothing and uses up the validator's only attestation of the epoch.
+    /// Returns when the duty starts if nothing triggers it earlier. This is normally its due time.
+    ///
+    /// If a reorg has made the attester duties outdated, an attestation waits for the new duties, at most until aggregates are due.
+    /// Attesting in the wrong slot earns nothing, and uses up the validator's only attestation of the epoch.
     fn latest_begin(&self, window: &Window, duty: Duty) -> Time {
         if duty.kind == DutyKind::Attester && self.is_outdated(window, duty.slot) {
             return window.due(Duty::new(duty.slot, DutyKind::Aggregator));
@@ -407,7 +410,8 @@ impl Schedule {
         self.epochs.get(&window.spec().epoch_of(slot)).is_some_and(|resolved| resolved.is_outdated)
     }
 
-    /// Whether no duty can begin and no request is due, because nothing has changed since `settle` and the next event lies ahead.
+    /// Whether the schedule has nothing to do at `now`: no duty can begin, and no request for duties is due. Uses the time of the next
+    /// event that `settle` cached. Returns false if the schedule has changed since then.
     pub(crate) fn is_quiet(&self, now: Time) -> bool {
         self.quiet_until.is_some_and(|until| now < until)
     }
@@ -466,7 +470,8 @@ impl Schedule {
     }
 }
 
-/// Returns the duty kind whose beacon node response also determines which validators have duties of `kind`.
+/// Returns which list of duties from the beacon node shows the validators that have duties of `kind`. For example, the proposer duties also
+/// show who signs a RANDAO reveal.
 fn resolved_with(kind: DutyKind) -> DutyKind {
     match kind {
         DutyKind::Proposer

@@ -137,7 +137,7 @@ impl Selections {
         self.0.values().map(|held| held.respond_by).min()
     }
 
-    /// How many requests are held.
+    /// Returns how many validator client requests are waiting for complete selection proofs.
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }

@@ -31,11 +31,12 @@ pub(crate) struct DutyState {
     pub(crate) lacks_envelope: bool,
     /// For sync committee messages: the head that each node would sign.
     pub(crate) sync_heads: SyncHeads,
-    /// Why the permit was withheld, if it was requested only after the duty's slot, when the validator client had stopped waiting.
+    /// Why this node held back its request for the ledger's permit to sign. Set only if the delay lasted beyond the duty's slot, by which
+    /// time the validator client had stopped waiting.
     pub(crate) withheld_too_long: Option<Reason>,
     /// Whether none of this node's beacon nodes was healthy when the cluster decided.
     pub(crate) is_decided_while_unhealthy: bool,
-    /// The assignments whose signatures this node expects to be published, and whether each one has been.
+    /// The validators (with subcommittee, if any) for which this node expects a signature to be published, and whether each one has been.
     expected: BTreeMap<Assignment, bool>,
     /// When each of the duty's steps finished. Used to explain a missed duty.
     pub(crate) times: Times,
@@ -66,9 +67,11 @@ pub(crate) enum Phase {
     Idle,
     /// The duty is due, but none of the cluster's validators is known to be selected as an aggregator.
     AwaitingSelection,
-    /// The payload attestation is due, but the local beacon node has not returned final data for it yet.
+    /// The payload attestation is due, but the local beacon node has not yet returned data that can no longer change. The payload or its
+    /// blobs may still arrive.
     AwaitingBlock,
-    /// The local beacon node saw no block in time, so the duty starts only if a peer has started it.
+    /// The payload attestation is due, but the local beacon node saw no block for the slot in time. This node joins consensus on it only if
+    /// a peer starts it.
     WithoutBlock,
     /// Consensus is running.
     Agreeing,
@@ -81,11 +84,12 @@ pub(crate) enum Phase {
 /// A step of a duty that is scheduled for a later time. A duty has at most one such step at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlannedStep {
-    /// Requests the data of a payload attestation again, because the last response was not final.
+    /// Requests the payload attestation data again, because the last response could still change: the payload or its blobs may yet arrive.
     FetchPayloadVote,
     /// Retries choosing the head for the sync committee messages.
     ChooseSyncHead,
-    /// Sends the payload envelope for this node's own decided block, even though the local validator client has not signed the block.
+    /// Sends the peers the payload envelope of the decided block, which this node built. The envelope normally follows this node's block
+    /// signature. This step stops waiting for that signature, because peers' validator clients may need the envelope before they sign.
     SendEnvelope,
     /// Requests a copy of the decided block, which has not appeared on the chain.
     RequestBlock,
@@ -116,7 +120,8 @@ impl DutyState {
         }
     }
 
-    /// The decided value, unless this node refuses it.
+    /// Returns the decided value. Returns `None` before the decision, or if this node refuses to sign the value because it is invalid for
+    /// the duty.
     pub(crate) fn decision(&self) -> Option<&Content> {
         if matches!(self.permit(), Some(PermitStatus::Refused(_))) {
             return None;
@@ -139,14 +144,15 @@ impl DutyState {
         matches!(self.phase, Phase::DecidedWithoutValue { .. })
     }
 
-    /// Adds an assignment to those expected for this duty. Returns false if it was already expected.
+    /// Records that a signature is expected for the validator and subcommittee in `assignment`. Returns false if it was already expected.
     pub(crate) fn expect(&mut self, assignment: Assignment) -> bool {
         let is_new = !self.expected.contains_key(&assignment);
         self.expected.entry(assignment).or_insert(false);
         is_new
     }
 
-    /// Replaces the expected assignment with this one. Returns false if none was expected, or if it is already done.
+    /// Changes which validator is expected to do this duty. Returns false if no validator was expected, or if the expected one has already
+    /// done the duty.
     pub(crate) fn reassign(&mut self, assignment: Assignment) -> bool {
         let Some(previous) = self.expected.first_entry() else { return false };
         let is_done = *previous.get();
@@ -164,12 +170,13 @@ impl DutyState {
         !was_done
     }
 
-    /// Returns the expected assignments, and whether each is done.
+    /// Returns each validator (with subcommittee, if any) that is expected to do this duty, and whether it has done so.
     pub(crate) fn expected(&self) -> impl ExactSizeIterator<Item = (&Assignment, bool)> {
         self.expected.iter().map(|(assignment, done)| (assignment, *done))
     }
 
-    /// Records that a peer's partial signature arrived after the deadline, if the assignment is expected.
+    /// Records that a peer's partial signature arrived after the deadline. Does nothing unless a signature was expected for the validator
+    /// and subcommittee in `assignment`.
     pub(crate) fn note_late_partial(&mut self, assignment: Assignment, peer: PeerIndex) {
         if self.expected.contains_key(&assignment) {
             self.late.insert((assignment, peer));

@@ -15,11 +15,12 @@ use crate::SyncHead;
 pub(crate) struct SyncHeads {
     /// The latest head that each node has announced, including this node.
     pub(crate) claims: BTreeMap<PeerIndex, SyncHead>,
-    /// How long this node waits for peers that have not announced a head yet. Set on the validator client's first request.
+    /// The deadline until which this node waits for peers that have not yet said which head they would sign. Set on the validator client's
+    /// first request.
     pub(crate) wait_until: Option<Time>,
     /// The head that this node's validator client has been given.
     pub(crate) chosen: Option<Root>,
-    /// Whether the peers' head has been announced to the client.
+    /// Whether this node has sent its validator client a head event for a block that peers have but the local beacon node lacks.
     pub(crate) is_passed_on: bool,
 }
 
@@ -35,15 +36,16 @@ pub(crate) struct Choice<'a> {
     pub(crate) faults: usize,
     /// Whether a local beacon node has verified the block. `None` if none has announced it.
     pub(crate) is_verified: &'a dyn Fn(Root) -> Option<bool>,
-    /// Whether waiting any longer would make the messages too late.
+    /// Whether waiting any longer would make the sync committee messages too late.
     pub(crate) is_last_moment: bool,
 }
 
 impl SyncHeads {
-    /// Returns the head to sign, or `None` if it is better to wait.
+    /// Returns the head for the sync committee messages to sign, or `None` if it is better to wait.
     ///
-    /// Nodes that had the slot's block signed it immediately, so the others move to the newest head. A node signs a head that it does not
-    /// have only if f + 1 nodes have verified it, and never one that its own execution client has yet to verify.
+    /// Nodes that had the slot's block signed it immediately and cannot change their choice. So the remaining nodes converge on the newest
+    /// head. A node signs a head that it does not have only if f + 1 nodes have verified it. It never signs a head that its own execution
+    /// client has yet to verify.
     pub(crate) fn choose(&self, choice: &Choice<'_>) -> Option<Root> {
         let own = choice.own.root;
         if choice.own.slot == Some(choice.slot) || self.support(own) >= choice.threshold {

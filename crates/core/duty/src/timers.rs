@@ -14,13 +14,16 @@ pub(crate) enum Timer {
     Round,
     /// Fires when the round has taken so long that this node requests to skip it.
     SkipTimeout,
-    /// Fires to check whether the peers' partial signatures reveal a decision whose COMMITs have not arrived.
+    /// Fires to check whether the decided value can be inferred from the peers' partial signatures, in case this node has not received
+    /// enough COMMITs.
     Follow,
     /// Fires when validation of a leader's block stops waiting for the local block to compare it with.
     OwnBlock,
-    /// Fires when the weaker validation rules for consensus values take effect.
+    /// Fires when enough time has passed for consensus values to be validated under the relaxed rules, which tolerate honest differences
+    /// between beacon nodes.
     WeakerRules,
-    /// Fires when a fan-out to several beacon nodes stops waiting for one of them.
+    /// Fires when a request that was sent to several beacon nodes should stop waiting for a slow one, and proceed with the responses so
+    /// far.
     FanOut,
     /// Fires to retry a beacon node request for a value or for a block's status.
     Retry,

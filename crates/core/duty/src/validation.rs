@@ -83,13 +83,14 @@ pub(crate) struct AttesterView<'a> {
     pub(crate) own: Option<&'a AttestationData>,
     /// The status of the proposed head block in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) head: Option<BlockStatus>,
-    /// The checkpoint that the proposed head descends from, if the local beacon node has that block on a different branch from its own
-    /// head.
+    /// The target checkpoint root on the proposed head's branch. Set only if, according to the local beacon node, the proposed head is on a
+    /// different branch from that node's own head.
     pub(crate) checkpoint_of_head: Option<Root>,
-    /// Whether the proposed target may differ from the local one, because the local beacon nodes have verified it as their head.
+    /// Whether the proposed target is acceptable even if it differs from the local one. This requires that the local beacon nodes have
+    /// verified the target block as their head.
     pub(crate) is_target_tolerated: bool,
-    /// Whether the weaker validation rules apply, which takes at least f + 1 rounds. Validators may then be omitted, and any head is
-    /// accepted unless the local beacon node knows it to be unverified.
+    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then leave out
+    /// validators that are on duty, and any head is accepted unless the local beacon node knows it to be unverified.
     pub(crate) is_late: bool,
 }
 
@@ -203,8 +204,9 @@ pub(crate) struct PayloadVoteView<'a> {
     pub(crate) members: Option<&'a BTreeMap<GroupKey, ValidatorIndex>>,
     /// The payload attestation data from the local beacon node.
     pub(crate) own: Option<&'a PayloadAttestationData>,
-    /// Whether the weaker validation rules apply, which takes at least f + 1 rounds. Members may then be omitted, and the value may differ
-    /// from the local view of the payload, which may have reached other nodes but not this one.
+    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then leave out
+    /// committee members. It may also differ from the local view of the payload, since the payload may have reached other nodes but not
+    /// this one.
     pub(crate) is_late: bool,
 }
 

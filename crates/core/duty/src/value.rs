@@ -72,7 +72,8 @@ impl Content {
         }
     }
 
-    /// The block that the attestations are for, or that the block builds on.
+    /// Returns the chain block that this content depends on: the attested head for attestations, or the parent for a block proposal. `None`
+    /// for other duties.
     pub(crate) fn basis(&self) -> Option<Root> {
         match self {
             Content::Proposer { proposal, .. } => Some(proposal.parent_root()),
@@ -89,7 +90,7 @@ impl Content {
         }
     }
 
-    /// Whether this content requires the validator to sign `signed`.
+    /// Whether `signed` is one of the messages that `validator` has to sign if consensus decides on this content.
     pub(crate) fn requires(&self, validator: &GroupKey, signed: &Signed) -> bool {
         match (self, signed) {
             (Content::Attester(set), Signed::Attestation { data, .. }) => {

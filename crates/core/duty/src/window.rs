@@ -86,8 +86,8 @@ impl Window {
         self.deadline(duty).min(self.slot_start(Slot(duty.slot.0.saturating_add(2))))
     }
 
-    /// Returns when the duty's outcome is reported. This is its deadline, except for selection proofs, which are kept for longer than they
-    /// are useful.
+    /// Returns when the duty's outcome is reported. This is normally its deadline. Selection proofs are reported at the end of their slot,
+    /// because they are kept for longer than they are useful.
     pub(crate) fn reported_at(&self, duty: Duty) -> Time {
         match duty.kind {
             DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
@@ -97,11 +97,11 @@ impl Window {
         }
     }
 
-    /// Returns when a pending request for selection proofs is completed with whichever proofs are available. `needed_for` is the earliest
-    /// duty that needs one.
+    /// Returns the deadline for responding to a validator client's request for selection proofs. At the deadline, the client gets whichever
+    /// proofs are available. `needed_for` is the earliest duty that needs one of the proofs.
     ///
-    /// Clients give up after a slot. If the proofs are needed in the current slot, clients wait only until aggregation is due, and some of
-    /// them then skip the aggregation.
+    /// The response must come before the client gives up, which is normally after a slot. For proofs needed in the current slot, clients
+    /// give up when aggregation is due, and some then skip the aggregation.
     pub(crate) fn selections_by(&self, now: Time, needed_for: Option<Duty>) -> Time {
         let timeout = after(now, self.slot_ns() / 4 * 3);
         let Some(duty) = needed_for else { return timeout };

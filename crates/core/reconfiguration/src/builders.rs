@@ -11,7 +11,7 @@ use eth::Root;
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
-/// The domain separator of the hash in a builder report.
+/// The domain separator for `BuilderReport::data_hash`, the hash of the data with which a node authenticates to its builders.
 const DOMAIN: &[u8] = b"phalanx data signed for builders 1";
 
 /// A node's builder configuration, as reported to its peers so that they can catch up or detect a mismatch.
@@ -36,7 +36,7 @@ impl BuilderReport {
     }
 }
 
-/// The latest builder report from each peer.
+/// The builder configuration that each peer last reported.
 #[derive(Debug, Default)]
 pub struct PeerReports {
     /// Each peer's builders. The value is `None` if the peer's release is too old to support lists of builders.
@@ -44,7 +44,7 @@ pub struct PeerReports {
 }
 
 impl PeerReports {
-    /// Replaces a peer's report.
+    /// Stores the builder configuration that `peer` has reported, replacing its previous report.
     pub fn note(&mut self, peer: PeerIndex, report: Option<BuilderReport>) {
         self.reports.insert(peer, report);
     }

@@ -146,7 +146,7 @@ impl Newcomer {
 pub struct Needed {
     /// The operators whose approval counts.
     pub operators: BTreeSet<PeerIndex>,
-    /// How many of these operators must approve.
+    /// How many of `operators` must approve.
     pub count: usize,
 }
 
@@ -199,7 +199,8 @@ impl Content {
         if self.publishes_exits() { self.exits_to_sign(lock) } else { Vec::new() }
     }
 
-    /// Returns the public key that is used to encrypt the signatures. Returns `None` unless this change creates exit files.
+    /// For a change that creates exit files, returns the public key to which the operators encrypt their partial exit signatures. Returns
+    /// `None` for any other change.
     pub fn recipient(&self) -> Option<&str> {
         if let Content::ExitFiles { recipient, .. } = self { Some(recipient) } else { None }
     }

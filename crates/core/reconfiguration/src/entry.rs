@@ -47,7 +47,8 @@ pub struct Entry {
     pub(crate) has_consent: bool,
     /// Whether this node has applied the change.
     pub(crate) is_finished: bool,
-    /// Whether this node has found that the change can no longer take effect.
+    /// Whether this node has found that the change was superseded and can no longer take effect. For example, newer fee settings or a newer
+    /// builder list may already be in effect.
     pub(crate) is_overtaken: bool,
     /// Whether this node's operator has confirmed that the cluster abandoned the change. The change then counts as failed, even if other
     /// operators report that they have its new lock.
@@ -156,8 +157,9 @@ impl Entry {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }
 
-    /// Returns `Some` once enough operators report the new lock, and agree on the last epoch of the old key shares. The inner value is that
-    /// epoch, or `None` if the old shares stay valid.
+    /// Returns `Some` once the change is confirmed: enough operators have reported that they have the new cluster lock, and their reports
+    /// name the same last epoch for the old key shares. The result is `Some(Some(epoch))` if the old shares expire, and `Some(None)` if
+    /// they stay valid.
     ///
     /// A change that the cluster has abandoned (`is_void`) is never confirmed.
     fn confirmed_change(&self) -> Option<Option<Epoch>> {

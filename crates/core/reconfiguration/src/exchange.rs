@@ -29,13 +29,13 @@ pub struct Query {
     /// Whether the querying node understands suggestions about builders. Releases up to 0.4.0 do not.
     #[serde(default)]
     knows_builders: bool,
-    /// The querying node's builder report.
+    /// The querying node's builder configuration, which lets the peer catch up or detect a mismatch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub builders: Option<BuilderReport>,
 }
 
 impl Query {
-    /// Creates a query that lists the messages in `pool`.
+    /// Creates a query for the messages that this node is missing. The query tells the peer which messages `pool` already has.
     pub fn of(pool: &SuggestionPool) -> Query {
         let list_messages = |entry: &Entry| {
             let mut operators_by_kind: BTreeMap<Kind, BTreeSet<u8>> = BTreeMap::new();

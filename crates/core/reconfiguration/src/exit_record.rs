@@ -17,13 +17,13 @@ pub enum Holder {
     /// An operator who holds files with fully signed exits. An operator's position in the cluster can change, so the node's key identifies
     /// the operator.
     Operator(NodePublicKey),
-    /// `phalanx exit sign` has written partial exits into files.
+    /// Whoever has the files with partial exit signatures that `phalanx exit sign` has written.
     File,
     /// The cluster's other nodes. This node has sent them its partial signatures of exits.
     Cluster,
 }
 
-/// Records who holds signatures of exits, and for which validators.
+/// Records who may hold partial or complete signatures of voluntary exits, and for which validators.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Holding>", into = "Vec<Holding>")]
 pub struct ExitRecord(BTreeMap<Holder, BTreeMap<GroupKey, ValidatorIndex>>);
@@ -115,7 +115,8 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns who might hold signed exit messages because of this suggestion. Returns `None` if there is nothing to record yet.
+    /// Returns who might hold signed voluntary exits because of this suggestion, for entry in the `ExitRecord`. Returns `None` if the
+    /// suggestion involves no exits, or has not progressed far enough to be recorded.
     ///
     /// Exits that are published go to the whole cluster. Exits that are kept as files go to the suggestion's author.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {

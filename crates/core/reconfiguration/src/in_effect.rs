@@ -8,8 +8,8 @@ use eth::ValidatorRegistration;
 
 use crate::content::Content;
 
-/// The current registrations, builder list and exits, as far as this node knows them. Anything unknown is left empty, and supersedes no
-/// suggestion.
+/// The current registrations, builder list and exits, as far as this node knows them. Used to detect suggested changes that have been
+/// superseded. Anything unknown is left empty, and never causes a suggestion to count as superseded.
 #[derive(Clone, Debug, Default)]
 pub struct InEffect {
     /// Each validator's latest registration.
@@ -37,8 +37,9 @@ impl InEffect {
         }
     }
 
-    /// Whether the suggested registrations have been superseded. One validator that would keep different values is enough: otherwise the
-    /// change would count as done while some fees go elsewhere.
+    /// Whether the suggested registrations have been superseded by the current ones. This is true as soon as one validator has a
+    /// registration that is at least as new and has a different fee recipient or gas limit. Otherwise the change would count as done while
+    /// that validator's fees go elsewhere.
     fn overtakes_registrations(&self, suggested: &[ValidatorRegistration]) -> bool {
         let mut outdated = 0;
         for new in suggested {

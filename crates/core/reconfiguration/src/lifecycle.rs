@@ -43,15 +43,19 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The key shares' expiry epoch, as proven by the operators' reports, that was last sent to the ledger. Kept to avoid sending it twice.
+    /// The key shares' expiry epoch that was last sent to the ledger on the basis of the operators' signed reports. Kept to avoid sending
+    /// it twice.
     sent_proven_expiry: Option<Epoch>,
-    /// The expiry epoch from a recovered lock that was last sent to the ledger. Kept to avoid sending it twice.
+    /// The key shares' expiry epoch that was last sent to the ledger on the basis of a recovered cluster lock. Kept to avoid sending it
+    /// twice.
     sent_recovered_expiry: Option<Epoch>,
-    /// The epoch in which the node found a next lock with more validators.
+    /// The epoch in which the node first saw a pending cluster lock that adds validators. The timeout for waiting for the ceremony to end
+    /// counts from this epoch.
     next_lock_found_in: Option<Epoch>,
-    /// The scheduled restart that switches to a lock with more validators.
+    /// When this node will restart to load a new cluster lock that adds validators, if that restart is scheduled.
     turn: Option<Turn>,
-    /// The scheduled restart that enters or leaves the sandbox.
+    /// When this node will restart to leave or re-enter its sandbox, if that restart is scheduled. A ceremony or a recovery needs the key
+    /// shares, which the node cannot read inside the sandbox.
     restart: Option<Turn>,
     /// For each peer with a different cluster lock, the slot in which the difference began. A lost connection does not reset the slot.
     differing: BTreeMap<PeerIndex, Slot>,
@@ -60,7 +64,8 @@ pub struct Lifecycle {
     brake_sent_to_engine: StoredBrake,
     /// Whether this lifecycle has instructed the engine to stop signing attestations and blocks.
     is_engine_stopped: bool,
-    /// The set that was last sent to the engine with [`Action::PassDoubtedPeers`].
+    /// The peers whose attestations do not prove that this node's restored key shares are still valid, as last sent to the engine with
+    /// [`Action::PassDoubtedPeers`].
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -70,9 +75,9 @@ struct Turn {
     slot: Slot,
     /// How many times the node has postponed this restart.
     postponements: usize,
-    /// How many times the restart has been moved to avoid a block proposal.
+    /// How many times this node's scheduled restart has been moved to avoid a block proposal.
     left_to_blocks: usize,
-    /// Whether the node has already queried its peers on whether they can sign. It does so once per turn.
+    /// Whether the node has already queried its peers on whether they can sign. Reset whenever the restart moves to another slot.
     has_requested: bool,
 }
 
@@ -127,8 +132,9 @@ impl Lifecycle {
     /// Makes the ledger refuse blocks and attestations after the last epoch of the key shares. Otherwise old and new shares could both sign
     /// in one epoch.
     ///
-    /// The last epoch has two sources. One is the operators' proof that the shares were replaced. The other is the next cluster lock, if it
-    /// was recovered from a backup or a peer. The ledger is updated only when a source gives a new value.
+    /// The node can learn that epoch in two ways. The operators' signed reports may prove that the shares were replaced. Or the node may
+    /// have recovered the next cluster lock from a backup or a peer, together with the old shares' last epoch. The ledger is updated only
+    /// when either gives a new value.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let proven_expiry = facts.proofs.last_epoch();
         if let Some(last_epoch) = proven_expiry
@@ -246,11 +252,12 @@ impl Lifecycle {
         }
     }
 
-    /// After a restore, sends the engine the set of peers to *doubt*. A doubted peer's attestations do not count as evidence for the
-    /// restored key shares.
+    /// After a restore from backup, sends the engine the set of peers to *doubt*. A doubted peer's attestations do not prove that the
+    /// restored key shares are still valid.
     ///
-    /// The restored shares might have expired since the backup. A peer that has stored an expiry might already attest with newer shares, so
-    /// that peer is doubted. But if our own ledger has stored the expiry, the ledger enforces it. Then no peer is doubted.
+    /// The shares might have been replaced since the backup. A peer whose ledger has an expiry epoch for its shares might already attest
+    /// with newer ones, so that peer is doubted. No peer is doubted if our own ledger has the expiry epoch, because the ledger then
+    /// enforces it.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -415,11 +422,11 @@ impl Lifecycle {
         self.restart = Some(turn);
     }
 
-    /// Returns true once the duties of `turn.slot` are done, so that the node may restart. Until then, schedules the next check in
-    /// `step.wake`.
+    /// Returns true if the node may restart now. `turn.slot` is the slot scheduled for the restart, and its duties must be done first.
+    /// While waiting for that, sets the time of the next check in `step.wake`.
     ///
-    /// If the cluster cannot sign without this node, the restart is postponed to `later_slot`, at most `MAX_POSTPONEMENTS` times. If it
-    /// would collide with a block proposal, it moves to `next_try`.
+    /// The restart is rescheduled in two cases. If the cluster cannot sign without this node, `turn.slot` becomes `later_slot`, at most
+    /// `MAX_POSTPONEMENTS` times. If the restart would collide with a block proposal, `turn.slot` becomes `next_try`.
     fn poll_turn(
         &self,
         turn: &mut Turn,
@@ -497,10 +504,10 @@ fn assess_shares(facts: &Facts<'_>, step: &mut Step) {
     });
 }
 
-/// Returns the hash of the peer's key shares, if it differs from ours.
+/// Returns the hash that identifies the set of key shares in the peer's cluster lock, if that set differs from the one in our lock.
 ///
-/// After `phalanx edit`, a peer may run a second node with the new shares. `peer.second_shares` is the hash of those new shares. That hash
-/// is returned only if our node has missed the edit.
+/// After `phalanx edit` has made new shares, a peer may run a second node with them, and reports their hash as `peer.second_shares`. That
+/// hash is returned only if our node did not take part in the change.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;
@@ -512,7 +519,8 @@ fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if have_we_missed_change { peer.second_shares } else { None }
 }
 
-/// Whether the node has a next lock that cannot be read. The marker files show whether a next lock exists.
+/// Whether the cluster lock that the node is due to switch to cannot be read. True if the marker files in the data directory say that such
+/// a lock exists, but it was not loaded.
 fn is_next_lock_unreadable(disk: &Disk) -> bool {
     let expects_next_lock =
         matches!(disk.node_state.phase, Phase::NextLock | Phase::RecoveredLock | Phase::Switching);

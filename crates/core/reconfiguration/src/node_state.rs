@@ -18,11 +18,12 @@ pub struct Markers {
     pub is_after_charon: bool,
     /// Whether the marker `keys-watched` exists: a doppelganger check has begun and not ended.
     pub are_keys_watched: bool,
-    /// Whether a ceremony has begun. If so, the directory of the next lock contains a suggestion ID.
+    /// Whether a ceremony to change the cluster has begun. This is shown by a file in the next lock's directory, which holds the ID of the
+    /// suggested change.
     pub has_begun_change: bool,
     /// Whether the ceremony has written the next lock. The directory for that lock already exists from the start of the ceremony.
     pub has_next_lock: bool,
-    /// Whether the next lock has the marker `recovered`: it comes from a backup or a share bundle.
+    /// Whether the marker `recovered` exists for the next lock, which means that the lock came from a backup or a share bundle.
     pub is_recovered: bool,
     /// Whether the switch to the next lock has begun, as shown by the marker file `switching`.
     pub is_switching: bool,
@@ -31,7 +32,8 @@ pub struct Markers {
 /// The node's state, as derived from the marker files in its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeState {
-    /// Where the slashing ledger comes from, and so which signatures may be missing from it.
+    /// The origin of the slashing ledger: this node's own, created after Charon ran here, or restored from a backup. In the last two cases,
+    /// the ledger may lack past signatures.
     pub history: History,
     /// Why the node still waits for a doppelganger check, or `None` if no check is under way. The reason is [`Wait::RestoredShares`] after
     /// a restore, and [`Wait::OtherClient`] in all other cases.
@@ -45,13 +47,14 @@ pub struct NodeState {
 /// Where the node's slashing ledger comes from, which determines whether it has the complete signing history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// The ledger has always been this node's own, so nothing suggests that signatures are missing. The rollback check still runs, unless
-    /// the operator vouches for the ledger.
+    /// The ledger was not restored from a backup and did not follow a Charon node, so nothing suggests that signatures are missing. At
+    /// startup, the node still compares it with what its peers have seen (the rollback check), unless the operator has declared the ledger
+    /// trustworthy.
     Own,
     /// A Charon node ran in this directory earlier. Its signatures may be missing from the ledger.
     AfterCharon,
-    /// The ledger comes from a backup, so everything signed since that backup is missing. So is any last epoch that a later ceremony set
-    /// for the key shares. This state takes precedence over [`History::AfterCharon`].
+    /// The ledger comes from a backup, so it lacks everything signed since that backup. If a later ceremony set an expiry epoch for the key
+    /// shares, the ledger lacks that too. This state takes precedence over [`History::AfterCharon`].
     Restored,
 }
 

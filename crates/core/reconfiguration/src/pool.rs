@@ -103,10 +103,10 @@ impl SuggestionPool {
         entries
     }
 
-    /// Returns the operators' reports. Each report says that a change has produced a new lock. The reports are grouped by change, and the
-    /// change with the most reports comes last.
+    /// Returns all `Changed` messages. In such a report, an operator confirms that a change has produced a new cluster lock.
     ///
-    /// The order matters if an operator has reported several changes, because [`ReplacementProofs`] keeps only that operator's last report.
+    /// The reports are grouped by change, and the change with the most reports comes last. [`ReplacementProofs`] keeps only the last report
+    /// from each operator. So if an operator has reported several changes, the most widely reported one is kept.
     pub fn reports(&self) -> Vec<SignedMessage> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -547,7 +547,8 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 
 /// Checks that the operator may send this message about the suggestion.
 ///
-/// A `Signatures` message is large, so it is allowed only after enough operators have approved. The same rule applies to `Changed`.
+/// Two kinds are allowed only after enough operators have approved: `Signatures`, because it is large, and `Changed`, which reports that
+/// the operator has the new cluster lock.
 fn check_message_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Rejection> {
     // An author does not have to be a required approver to suggest or withdraw their own change.
     let is_author_suggesting_or_withdrawing =

@@ -16,19 +16,21 @@ use crate::content::Content;
 use crate::message::{Body, Id, SignedMessage};
 use crate::rejection::Rejection;
 
-/// The maximum number of locks in one request for proofs.
+/// The maximum number of cluster locks for which one request can ask a peer for proof that they were replaced.
 const MAX_LOCKS_PER_QUERY: usize = 32;
 
-/// The upper limit for the `last` epoch in a report. Reports above it are ignored, because the slashing ledger refuses to store huge
-/// epochs. No real chain gets this far.
+/// The highest epoch that an operator's report of a lock change may give as the last epoch of the old key shares. Reports above it are
+/// ignored, because the slashing ledger refuses to store huge epochs. No real chain gets this far.
 const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
 /// The maximum number of reports in one message. All reports about a single lock always fit.
 const MAX_REPORTS_PER_MESSAGE: usize = 512;
 
-/// For how many epochs after an operator's removal its node is still contacted with the proof: 30 days on mainnet. A removed node stops
-/// permanently, so it may never confirm that it has the proof. A node that comes back later gets the proof when it dials one of its
-/// previous peers.
+/// For how many epochs this node keeps contacting a removed operator's node, to deliver the proof that the cluster lock was replaced. This
+/// is 30 days on mainnet.
+///
+/// The limit is needed because a removed node stops permanently, and so may never confirm receipt. A node that comes back later gets the
+/// proof when it dials one of its previous peers.
 const VISIT_EPOCHS: u64 = 6_750;
 
 /// The first bytes of [`Lock::shares_hash`]. A node sends this tag on each connection, to announce which key shares it uses.
@@ -108,7 +110,8 @@ struct ReportKey {
     replaces_shares: bool,
 }
 
-/// What the reports about one lock prove about its replacement, ordered from least to most.
+/// The kind of change to a cluster lock that the operators' signed reports prove. The variants are ordered from no change to the most
+/// far-reaching one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Proven {
     Nothing,
@@ -128,8 +131,8 @@ impl Replacement {
 struct StoredLock {
     lock: LockSummary,
     reports: Vec<SignedMessage>,
-    /// All changes that the cluster has abandoned, whichever lock they were for. Only the `StoredLock` of the current lock holds this list.
-    /// Release 0.3.0 ignores the field.
+    /// The IDs of all changes that the cluster has abandoned, including changes to earlier locks. The list is stored once, in the entry for
+    /// the current lock, and is empty in the other entries. Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
     /// All suggestions that have removed operators, across all locks. Only the `StoredLock` of the current lock holds this list. Release
@@ -496,19 +499,20 @@ impl ReplacementProofs {
         removed
     }
 
-    /// Returns the locks whose key shares have no proven replacement yet. The node queries its peers about these locks.
+    /// Returns the hashes of the cluster locks for which this node has no proof that their key shares were replaced. The node queries its
+    /// peers for such proofs.
     ///
-    /// The latest lock comes first. The list has at most `MAX_LOCKS_PER_QUERY` entries, so that it fits in one request for proofs.
+    /// The latest lock comes first. The list has at most `MAX_LOCKS_PER_QUERY` entries, so that it fits in one request.
     pub fn unsettled(&self) -> Vec<Root> {
         let unproven =
             self.locks.iter().filter(|(lock, reports)| reports.proven(lock) != Proven::SharesReplaced);
         unproven.map(|(lock, _)| lock.hash).take(MAX_LOCKS_PER_QUERY).collect()
     }
 
-    /// Returns the hashes of the locks for which this node requests proofs from its peers.
+    /// Returns the hashes of the cluster locks about which this node queries its peers, to learn whether they were replaced.
     ///
-    /// The node queries a lock until it has proof that the lock's key shares were replaced. But the proof does not say whether the change
-    /// removed this node's operator. So the node keeps querying the current lock until it knows that too.
+    /// A lock stays in the list until the node has proof that its key shares were replaced. That proof does not say whether the change
+    /// removed this node's operator, so the current lock stays in the list until the node knows that too.
     pub fn locks_to_query(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();

@@ -1,5 +1,5 @@
-//! A *share bundle* is an encrypted copy of a node's new key shares (docs/protocol/recovery.md). The node's peers store the bundle. Only
-//! the node's earlier backups hold the decryption key.
+//! A *share bundle* is an encrypted copy of a node's new key shares (docs/protocol/recovery.md). The node's peers store the bundle. The
+//! decryption key exists only in backups that the node made before it got those shares.
 //!
 //! A bundle also states the epoch after which its shares take over. The node signs the whole bundle, so a peer can withhold it, but cannot
 //! forge it or change that epoch.
@@ -63,10 +63,10 @@ impl Generation {
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
-    /// Chooses the newest usable share bundle for a restored node. `offered` lists the bundles that one peer holds for that node.
+    /// Chooses the newest usable share bundle (an encrypted copy of newer key shares) for a node restored from a backup. `self` identifies
+    /// the cluster lock in that backup. `offered` lists the bundles that one peer holds for the node.
     ///
-    /// `self` is the generation of the restored lock. Returns `None` if there is neither a newer bundle nor a proof that this lock was
-    /// replaced.
+    /// Returns `None` if nothing suggests that the lock is outdated: the peer has no newer bundle, and `proofs` shows no replacement.
     ///
     /// # Errors
     /// The reason why this peer's bundles cannot be used.
@@ -102,7 +102,7 @@ impl Generation {
 pub struct RecoveryKey {
     /// The public key, as a recipient string of the age encryption format.
     pub recipient: String,
-    /// The hash of the cluster lock in this key's backup.
+    /// The hash of the cluster lock in the backup that holds the matching private key.
     pub lock: Root,
 }
 
@@ -125,14 +125,14 @@ impl RecoveryKeys {
         }
     }
 
-    /// Returns the recipients of the share bundle for `lock`: one public key per backup.
+    /// Returns the public keys to which the share bundle for `lock` is encrypted, one per backup.
     ///
     /// Backups of `lock` itself are normally left out. They already hold these shares, protected by the keystores' passphrase. A thief who
     /// stole such a backup could otherwise decrypt the bundle, and so bypass the passphrase.
     ///
-    /// There is one exception: a bundle already exists, and the keys of all backups of other locks have been dropped from this list. Those
-    /// backups can still decrypt the existing bundle, so it must be replaced. The new bundle is encrypted to the backups of `lock`, because
-    /// no others remain.
+    /// They are included only if a bundle already exists (`has_bundle`) and `self` has no keys of other locks' backups left. The backups
+    /// whose keys were dropped can still decrypt the existing bundle, so it must be overwritten, and no other recipients remain for the new
+    /// one.
     pub fn recipients(&self, lock: Root, has_bundle: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_bundle = has_bundle && !has_backup_of_other_lock;

@@ -106,7 +106,8 @@ pub struct Precautions {
 }
 
 impl Precautions {
-    /// Selects the startup checks. In the result, `trusts_ledger` skips the rollback check, and `watch` controls the doppelganger check.
+    /// Selects the startup checks. In the result, `trusts_ledger` skips the rollback check, and the field `watch` says whether to run the
+    /// doppelganger check.
     pub fn of(node_state: NodeState, circumstances: Circumstances) -> Precautions {
         // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.
         let is_ledger_presumed_complete =

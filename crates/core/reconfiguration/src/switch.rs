@@ -21,8 +21,8 @@ const CEREMONY_WAIT_EPOCHS: u64 = 10;
 /// would block a change forever.
 pub const MAX_POSTPONEMENTS: usize = 2;
 
-/// The maximum number of restart turns that a node skips to avoid missing a block proposal. The limit is needed because on a test network
-/// the cluster may propose every block.
+/// The maximum number of times that a node moves its scheduled restart to a later slot to avoid missing a block proposal. The limit is
+/// needed because on a test network the cluster may propose every block.
 pub const MAX_TURNS_LEFT_TO_BLOCKS: usize = 2;
 
 /// Whether a restart at the end of this slot could cost one of the cluster's `proposals`. A restarted node does not vote in the slot in

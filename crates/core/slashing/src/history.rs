@@ -177,7 +177,8 @@ impl History {
         self.floor
     }
 
-    /// Returns the highest source epoch, target epoch and block slot among the floor and the records.
+    /// Returns the highest source epoch, target epoch and block slot in this history. This covers the records and also the floor, the limit
+    /// below which the validator signs nothing new.
     pub(crate) fn watermark(&self) -> Watermark {
         self.records()
             .fold(self.floor.into(), |mark: Watermark, record| mark.raised_to(Watermark::of(record.what)))

@@ -194,7 +194,8 @@ impl<S: Store> Ledger<S> {
         Ok(Permit::new(duty, granted, refused))
     }
 
-    /// Grants only the items that are already recorded, and silently drops the others. Nothing new is recorded.
+    /// Like `permit`, but only for messages that the ledger has already recorded, so that they can be signed again. Other items in
+    /// `request` are silently dropped. Nothing new is recorded.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`].
@@ -275,17 +276,18 @@ impl<S: Store> Ledger<S> {
     }
 
     /// Updates the ledger with signatures that another process has made with this node's key shares, in one durable commit. `seen` has that
-    /// process's watermarks, as peers report them. Unknown validators are ignored.
+    /// process's highest epochs and slots, as peers report them. Unknown validators are ignored.
     ///
-    /// `seen` is compared with the [`Inherited`] watermarks, which leave out this process's own records. The result lists first the
-    /// validators whose ledger is certainly behind, and then those whose ledger is possibly behind. [`Behind::is_ledger_behind`] is true
-    /// only for the first group.
+    /// `seen` is compared with the [`Inherited`] watermarks: the ledger's highest epochs and slots, not counting what this process has
+    /// recorded. The result lists two groups of validators, in this order. [`Behind::is_ledger_behind`] is true only for the first.
     ///
-    /// - *Certainly behind*: `seen` is higher, so the validator's floor is raised. This process may already have permitted messages at or
-    ///   below `seen`. The ledger never permits them again, and the caller must stop using their permits.
-    /// - *Possibly behind*: the stored source is more than one epoch below the target. It might be too low, because raising the source
-    ///   takes reports from f + 1 peers, and raising the target takes one. Nothing is written; the caller should check whether any peer
-    ///   reports a higher source.
+    /// First come the validators whose ledger is *certainly behind*, because `seen` is higher. Their floor, the lower limit for signing, is
+    /// raised. This process may already have permitted messages at or below `seen`. The ledger never permits them again, and the caller
+    /// must stop using their permits.
+    ///
+    /// Then come the validators whose ledger is *possibly behind*, because the stored source is more than one epoch below the target. One
+    /// peer's report can raise the target, but raising the source takes f + 1, so the source may have been left too low. Nothing is written
+    /// for them; the caller should check whether any peer reports a higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -321,15 +323,16 @@ impl<S: Store> Ledger<S> {
 
     /// Finds signatures that peers have seen but that are missing from the ledger. Returns the affected validators.
     ///
-    /// Unlike [`behind`](Ledger::behind), this method ignores the records of the current process. Those records could be higher than the
-    /// missing signature, and would then hide it.
+    /// Unlike [`behind`](Ledger::behind), this method ignores what this process has signed since it started. Only the highest epochs and
+    /// slots are compared, so a newer record would hide an older signature that is missing.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_ledger_behind).collect()
     }
 
-    /// Compares `seen` with the [`Inherited`] watermarks. `seen` has the watermarks of this node's other processes. The records of the
-    /// current process are ignored, because they could be higher and hide a missing signature.
+    /// Compares `seen` with the [`Inherited`] watermarks, which are the ledger's highest epochs and slots without this process's own
+    /// records. `seen` has the highest that other processes, such as an earlier run of this node, have signed with the same key shares.
+    /// This process's records are left out because a newer record would raise the watermark past a missing signature and hide it.
     ///
     /// Returns one comparison per known validator in `seen`; [`Behind::is_ledger_behind`] says whether the ledger lags.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
@@ -417,11 +420,11 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Whether `message` may conflict with a signature of another process. Returns true if this process permitted `message`, and the other
-/// process may have signed the same target epoch or slot.
+/// Whether `message` may conflict with something signed by another process that uses this node's key shares. True if this process recorded
+/// `message` in the ledger, and the other process may have signed the same target epoch or slot.
 ///
-/// A watermark holds the highest signed epochs and slot. `inherited` is the ledger's watermark without this process's records.
-/// `seen_by_peers` is the other process's watermark, as the peers report it.
+/// `inherited` has the ledger's highest epochs and slot, not counting this process's records. `seen_by_peers` has the highest that the
+/// other process has signed, as the peers report it.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,

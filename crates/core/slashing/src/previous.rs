@@ -25,7 +25,7 @@ impl PreviousSignatures {
         PreviousSignatures { slot: Slot(present.0.saturating_add(1)), slots_per_epoch }
     }
 
-    /// Returns the last slot for which an earlier process can have signed a block.
+    /// Returns the highest slot for which this node could have signed a block before it restarted.
     pub fn last_slot(&self) -> Slot {
         self.slot
     }

@@ -65,7 +65,7 @@ pub struct Behind {
     pub key: GroupKey,
     /// The validator's watermark in the ledger.
     pub ledger: Watermark,
-    /// The watermark of the signatures that were seen elsewhere.
+    /// The highest epochs and slot that peers have seen signed with this node's key share for the validator.
     pub seen: Watermark,
 }
 

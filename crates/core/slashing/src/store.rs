@@ -43,7 +43,7 @@ pub trait Store {
 pub struct Contents {
     /// The genesis validators root, which identifies the network.
     pub genesis_validators_root: Root,
-    /// Every validator with its floor.
+    /// Every validator with its floor, the limit below which it signs nothing new.
     pub validators: Vec<(GroupKey, Floor)>,
     /// Every record, in commit order.
     pub records: Vec<(GroupKey, Record)>,

@@ -44,7 +44,8 @@ pub struct Codec {
 pub enum Subject {
     /// A broadcast announcement on this topic, or an endorsement of one.
     Topic(Topic),
-    /// The sender's partial signatures over one object.
+    /// The sender's partial signatures over the given `SignedObject`: the deposits of one amount, the builder registrations, or the lock
+    /// hash.
     Signed(SignedObject),
     /// A dealer's secret shares.
     Shares,

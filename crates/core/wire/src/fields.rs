@@ -12,7 +12,8 @@ use crate::reject::Reject;
 pub(crate) enum Field<'a> {
     /// A message, string or byte string.
     Bytes(u32, &'a [u8]),
-    /// A numeric field of any wire type. Only the field number is kept, because the messages read here have no numeric fields.
+    /// A varint or fixed-width field. Its value is discarded and only the field number is kept, because the messages read here define no
+    /// such fields.
     Number(u32),
 }
 

@@ -70,13 +70,13 @@ pub enum Reject {
     /// A key prefix in a partial signature bundle matches no validator in this node's lock, or matches more than one.
     #[error("the validator is not in this node's cluster lock")]
     UnknownValidator,
-    /// A set has no entries.
+    /// A message's set of per-validator values or partial signatures has no entries.
     #[error("the set is empty")]
     EmptySet,
     /// A block proposal has this many entries, but must have exactly one.
     #[error("a proposal for {0} validators")]
     ProposalCount(usize),
-    /// A set's key is not a public key in lower-case hex.
+    /// In a set of per-validator values or partial signatures, an entry's key is not a public key in lower-case hex.
     #[error("the key is not 0x and 96 lower-case hex digits")]
     Key,
     /// A set contains the same validator twice.

@@ -112,7 +112,8 @@ pub(crate) struct Inner {
     metrics: ClientMetrics,
     ranking: watch::Sender<Ranking>,
     heads: Mutex<Heads>,
-    /// Whether the caller polls the endpoints and logs their conditions.
+    /// Whether the code that uses this client polls the endpoints and logs their health itself, as a running node does. Set by
+    /// `set_watched`.
     is_watched: AtomicBool,
     /// How strictly beacon nodes check our blocks before they broadcast them.
     validation: Mutex<RequestedValidation>,

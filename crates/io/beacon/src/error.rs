@@ -143,11 +143,13 @@ pub enum Problem {
     NoExecution,
     /// The beacon node has the block, but its execution client has not verified it.
     Unverified,
-    /// The endpoint is no longer among the preferred ones.
+    /// The request or event stream was cancelled, because its endpoint is no longer ranked as preferred.
     Demoted,
-    /// The response is valid, but the caller would prefer a better one.
+    /// The response is valid, but fails the caller's preference, so other endpoints are tried first. An example is a block header that is
+    /// still optimistic.
     SecondBest,
-    /// A reserve or lagging endpoint accepted a publication that no preferred endpoint has.
+    /// This endpoint accepted a publication, but that does not count as success: the endpoint is lower-ranked or lagging, and no preferred
+    /// endpoint has the publication.
     AcceptedInReserve,
     /// The responses to the parts of one query come from different branches of the chain, because of a reorg.
     Reorganised,
@@ -195,7 +197,8 @@ impl Error {
         failures.iter().map(|failure| failure.problem.retry_after()).min().flatten()
     }
 
-    /// Whether an endpoint refused the content of the request. Another path or method may work.
+    /// Whether any endpoint rejected the request as invalid or unsupported. The same operation may still work with another API path or HTTP
+    /// method.
     pub(crate) fn has_rejection(&self) -> bool {
         let refuses = |failure: &EndpointFailure| failure.problem.is_rejection();
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
@@ -270,8 +273,8 @@ impl Problem {
         }
     }
 
-    /// Whether some beacon nodes return this status, with any message, for a submission that they already have. Only looking at the chain
-    /// can confirm that.
+    /// Whether this problem may just mean that the beacon node already has the submission. Some beacon nodes respond to a duplicate with
+    /// status 400, 409 or 500 and an arbitrary message. Only looking at the chain can confirm a duplicate.
     pub(crate) fn may_be_duplicate(&self) -> bool {
         matches!(self, Problem::Status { code: 400 | 409 | 500, .. } | Problem::NotImported(_))
     }

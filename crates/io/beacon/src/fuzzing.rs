@@ -17,7 +17,7 @@ pub struct Canned {
     pub headers: Vec<(&'static str, String)>,
     /// The response body.
     pub body: Bytes,
-    /// Whether genesis requests get a valid response instead, so that the client accepts the endpoint.
+    /// Whether genesis requests get a valid response instead of this canned one, so that the client accepts the endpoint.
     pub is_known: bool,
 }
 

@@ -108,8 +108,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns a signing permit for the requested blocks and attestations. The permit covers only those that the ledger has already
-    /// recorded on disk. This call records nothing.
+    /// Returns a permit to sign the requested blocks and attestations. This call does not write to the slashing protection database (the
+    /// ledger). The permit covers only those blocks and attestations that an earlier call has recorded on disk.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`]: the disk has failed.
@@ -148,7 +148,7 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns the ledger's promise, if it has recorded one. The promise is to sign nothing after a given epoch.
+    /// Returns the last epoch in which the key shares may sign, if the ledger (the slashing protection database) has recorded such a limit.
     ///
     /// # Errors
     /// The ledger cannot be opened.

@@ -74,11 +74,11 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Like [`execute`], but used once there is proof that the cluster lock was replaced. The last signing epoch of the key shares is then
-/// permanent.
+/// Like [`execute`], but used once there is proof that the cluster lock was replaced. From then on, the last epoch in which the key shares
+/// may sign is a permanent limit.
 ///
-/// So `Release`, which normally cancels that last epoch, reports success but changes nothing. `Promise(last)` requires the ledger to sign
-/// nothing after epoch `last`. It replies `Late` if the shares have already signed in a later epoch.
+/// The `Release` command normally removes that limit. Here it reports success but changes nothing. The `Promise(last)` command requires the
+/// ledger to sign nothing after epoch `last`. Its reply is `Late` if the shares have already signed in a later epoch.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,

@@ -14,7 +14,8 @@ use crate::{CeremonyJournal, Entry, Error, NodeShares, Passphrase};
 pub struct KeyCeremony {
     ceremony: Ceremony,
     journal: CeremonyJournal,
-    /// The shares of the latest [`Output::Store`].
+    /// The new key shares that the ceremony has produced. They are moved here from the latest [`Output::Store`], so that the output exposes
+    /// no secret keys.
     new_shares: NodeShares,
 }
 

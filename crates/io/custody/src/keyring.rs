@@ -16,7 +16,7 @@ use slashing::Permit;
 
 use crate::{Error, OrderedMessage, Signer, SignerError, SigningOrder, SigningPermit};
 
-/// The signing result for each message of a signing order.
+/// The signature or error for each message in a `SigningOrder`, which is a batch of messages to sign.
 type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 
 /// The key shares of one node, by validator. A share can be added while the keyring is already signing with other shares.
@@ -128,8 +128,8 @@ impl Keyring {
         keyring
     }
 
-    /// Makes a [`SigningPermit`] that covers only whole (unsplit) keys. Only test networks use such keys. `permit` need not be on disk,
-    /// because the holder of a whole key could sign without a permit anyway.
+    /// Converts `permit` into a [`SigningPermit`] that covers only whole (unsplit) keys. Only test networks use such keys. The ledger need
+    /// not have written the permitted messages to disk yet, because the holder of a whole key could sign without a permit anyway.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }

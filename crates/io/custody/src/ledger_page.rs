@@ -30,7 +30,8 @@ pub struct PageRequest {
     pub detail: Detail,
 }
 
-/// The signing histories of some validators, with the data that applies to the whole ledger.
+/// One page of a paginated read of the ledger (the slashing protection database). It holds the signing histories of a range of validators,
+/// plus the ledger's network and the key shares' last signing epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// The genesis validators root, which identifies the ledger's network.
@@ -55,7 +56,7 @@ impl Page {
         }
     }
 
-    /// Returns the limit after which the ledger has promised to sign nothing, or `None` if it has made no such promise.
+    /// Returns the last epoch in which the key shares may sign, or `None` if the ledger has recorded no such limit.
     pub fn handover(&self) -> Option<Handover> {
         self.handover.map(|(last_epoch, slots_per_epoch)| Handover { last_epoch, slots_per_epoch })
     }

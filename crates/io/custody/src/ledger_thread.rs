@@ -84,11 +84,11 @@ struct LedgerThread<S: Store, F> {
     clock: EpochClock,
     /// The system time and the monotonic time at the thread's start. Together they give a clock that is never set back.
     started: (SystemTime, Instant),
-    /// Each validator's *watermark*: the highest epochs and slot that it is known to have signed. A reopened ledger is raised to these
-    /// values.
+    /// Each validator's *watermark*: the highest epochs and slot that the validator is known to have signed. When the ledger is reopened,
+    /// these values are written back to it, in case the file has lost records.
     watermarks: BTreeMap<GroupKey, Watermark>,
-    /// Each validator's highest signed epochs and slot that come from other processes, such as an earlier run, rather than from this
-    /// process's permits.
+    /// For each validator, the highest epochs and slot that other processes have signed, such as an earlier run of this node. What this
+    /// process has permitted is not included.
     inherited: Inherited,
     /// The last epoch in which the key shares may sign, if any. A ceremony sets this limit for the handover to new shares. The limit can be
     /// withdrawn.
@@ -96,8 +96,8 @@ struct LedgerThread<S: Store, F> {
     /// The last epoch in which the key shares may sign. This field is set once there is proof that the cluster lock was replaced. Unlike
     /// `promised_handover`, this limit is permanent.
     expiry: Option<Handover>,
-    /// The validators for which this node had signed more than the ledger recorded. The next `fast_forward` reports them to the node, and
-    /// empties this list.
+    /// The validators whose records in the ledger were found to be behind what this node has signed. This is detected from the peers'
+    /// records, or when the ledger is reopened. The next `fast_forward` reports these validators to the node, and empties this list.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
     slashed: BTreeSet<GroupKey>,
@@ -199,8 +199,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(permit)
     }
 
-    /// Returns a signing permit for the requested items that the ledger has already recorded. Leaves out the items of slashed validators.
-    /// Records nothing.
+    /// Returns a signing permit for those requested blocks and attestations that the ledger has already recorded. Leaves out the messages
+    /// of slashed validators. Writes nothing to the ledger.
     fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Rejection> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         ledger.set_slashed(self.slashed.clone());

@@ -47,7 +47,7 @@ pub trait Signer: Send + Sync + fmt::Debug {
     }
 }
 
-/// The position of a message in its order, and the result of signing that message.
+/// A message's index in its `SigningOrder` (a batch of messages to sign), and the result of signing that message.
 pub type NumberedSignature = (usize, Result<SignatureBytes, SignerError>);
 
 /// A list of messages that a signer may sign.
@@ -109,11 +109,11 @@ impl OrderedMessage {
         self.signing_root
     }
 
-    /// Returns this message's entry for the slashing ledger, called its *item*. Only attestations and full blocks have an item. They are
-    /// signed only if a permit from the ledger lists their item.
+    /// Returns the `Item` that represents this message in the slashing protection database (the ledger). Only attestations and full blocks
+    /// have one. Such a message is signed only if a permit from the ledger lists its `Item`.
     ///
-    /// A [`Signed::BlockRoot`] has no item, because its slot cannot be checked without the block. A block root still needs a permit, but no
-    /// permit can list it. So a block root is never signed.
+    /// Returns `None` for a [`Signed::BlockRoot`], because the slot cannot be checked without the block. A block root is therefore never
+    /// signed: it requires a permit like a full block, but no permit can list it.
     pub fn item(&self) -> Option<Item> {
         let what = match &self.message {
             Message::Duty(Signed::Attestation { data, .. }) => {
@@ -126,7 +126,7 @@ impl OrderedMessage {
     }
 }
 
-/// Everything that a key share signs.
+/// One message for a key share to sign. The variants cover every kind of message that a key share ever signs.
 #[derive(Clone, Debug)]
 pub enum Message {
     /// What a running node signs: a message for a duty, or a voluntary exit. Despite its name, [`Signed`] holds no signature.

@@ -25,8 +25,8 @@ use crate::node_keyring::NodeKeyring;
 use crate::permit::LedgerStore;
 use crate::request::{Denial, Point, ReducedMessage, Request, Response, Signatures};
 
-/// The privileged interface to a node's ledger and key shares. The holder of this value supplies the chain's constants, and can set or
-/// withdraw a last epoch for the shares. Clones share the same state.
+/// The privileged interface to a node's key shares and its slashing protection database (the ledger). The holder of this value supplies the
+/// chain spec. The holder can also set or remove the last epoch in which the shares may sign. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Custody {
     state: SharedState,
@@ -52,7 +52,7 @@ impl Custody {
         Custody::with_ledger_thread(ledger_thread::spawn(ledger, clock, reopen))
     }
 
-    /// Builds the custody around the channel to a running ledger thread.
+    /// Creates a `Custody` that sends its ledger requests over `requests` to a ledger thread that is already running.
     fn with_ledger_thread(requests: mpsc::Sender<Message>) -> Custody {
         let state = SharedState { requests, keyring: Arc::default(), spec: Arc::default() };
         let state_for_handle = state.clone();

@@ -21,7 +21,8 @@ const MAX_NAMES: usize = 128;
 /// Timeout for a name's first lookup. Each dead name server in `resolv.conf` adds 5 s.
 const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The resolver that all HTTP clients share. Its wait for a lookup is well below their connect timeouts.
+/// The DNS resolver that all HTTP clients share. If a lookup is slow, the resolver falls back to the name's last good addresses, well
+/// before the clients' connect timeouts expire.
 static HTTP: LazyLock<Resolver> = LazyLock::new(|| Resolver::new(Duration::from_millis(500)));
 
 /// The result of a lookup: the addresses, with port 0, or the system's error message.

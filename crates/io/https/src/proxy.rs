@@ -18,8 +18,10 @@ const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
 
 static ENABLED: OnceLock<Vec<Proxy>> = OnceLock::new();
 
-/// Makes every [`outward_client`](crate::outward_client) created from now on use the environment's proxies. It is not an error if none is
-/// set: a command in a shell reads a service's settings, but does not have the service's environment.
+/// Makes every [`outward_client`](crate::outward_client) created after this call use the proxies from the environment variables.
+///
+/// It is not an error if no proxy variable is set. A command run from a shell may read the settings of a service that enables proxies,
+/// without having that service's environment variables.
 ///
 /// # Errors
 /// Fails if a variable holds an unusable proxy URL. The message never contains the URL.

@@ -106,8 +106,10 @@ impl AddressBook {
         self.avoided.push((peer, without_identity(address), until));
     }
 
-    /// Restricts the next dial to the peer's configured addresses, after a learned address led to another node. Otherwise, whoever
-    /// announced that address could keep announcing new ones that respond faster than the peer.
+    /// Restricts the next dial to the peer's configured addresses. Called after a learned address led to a node with the wrong peer ID.
+    ///
+    /// A dial ends at the first address that responds. Without this restriction, whoever announced the wrong address could keep the peer
+    /// unreachable, by announcing more wrong addresses that respond faster than the peer.
     pub(crate) fn doubt(&mut self, peer: PeerIndex) {
         self.doubted.insert(peer);
     }

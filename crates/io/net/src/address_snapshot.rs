@@ -35,7 +35,8 @@ pub struct PeerAddresses {
 pub struct RendezvousPoint {
     /// The address, with the peer's identity.
     pub address: Multiaddr,
-    /// True if the connection is known to work without hole punching. Only a TCP dial from a fresh port proves that.
+    /// True if `address` is known to be reachable without hole punching. The only proof is a successful TCP dial from a newly allocated
+    /// local port, rather than from this node's listen port.
     pub is_open: bool,
     /// True if the address is a host name or a public IP address.
     pub is_public: bool,

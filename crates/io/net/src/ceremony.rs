@@ -63,7 +63,7 @@ pub enum Event {
     Left(PeerIndex),
     /// A peer reported a different ceremony step.
     Reached {
-        /// The peer.
+        /// The peer that reported the step.
         peer: PeerIndex,
         /// The peer's step. It may be lower than before if the peer has restarted.
         step: u64,
@@ -79,7 +79,7 @@ pub enum Event {
     },
     /// A peer is connected, but is in a different ceremony or in none. This node keeps retrying.
     Refused {
-        /// The peer.
+        /// The peer that is not in this node's ceremony.
         peer: PeerIndex,
         /// The reason, from the peer or this node.
         why: String,

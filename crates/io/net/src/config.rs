@@ -22,7 +22,8 @@ pub struct Config {
     /// A hash that identifies the cluster's key shares. A node with different shares belongs to another cluster, even if the operators are
     /// the same. Adding validators does not change the hash, because the nodes adopt a new lock one at a time.
     pub key_shares: [u8; 32],
-    /// The cluster's validators. Bundles of partial signatures refer to these by a few bytes, and to any others by their full public keys.
+    /// The public keys of the cluster's validators. In a bundle of partial signatures, a validator from this list is identified by just a
+    /// few bytes. Any other validator is identified by its full public key.
     pub validators: Vec<GroupKey>,
     /// The chain specification, whose forks and sizes determine the encodings.
     pub spec: Arc<Spec>,
@@ -49,7 +50,8 @@ pub struct HostConfig {
     pub limits: Limits,
     /// Receives the peer ID of every inbound connection that is rejected for not being one of the peers.
     pub refused: Option<mpsc::Sender<PeerId>>,
-    /// The subprotocol over which the host talks to its peers. `None` for a cluster's host, and for hosts that need no running node.
+    /// The subprotocol (a side channel on running nodes' connections) over which this host talks to its peers. `None` for the host of the
+    /// running node itself, and for a host that works without any running node.
     pub subprotocol: Option<Subprotocol>,
 }
 
@@ -71,9 +73,11 @@ pub(crate) enum Purpose {
     Ceremony,
     /// Sets up a new cluster.
     Joining,
-    /// Talks to running nodes over a subprotocol.
+    /// Connects to a cluster's running nodes as a guest. A guest may only use a subprotocol, which is a side channel on those nodes'
+    /// connections.
     Guest,
-    /// Like `Guest`, for a node that checks whether its lock has been replaced. Its connections are only logged at debug level.
+    /// Connects briefly to running nodes, to ask whether this node's cluster lock has been replaced. This works like `Guest`, over a side
+    /// channel, but the connections are only logged at debug level.
     Visit,
 }
 
@@ -81,7 +85,7 @@ pub(crate) enum Purpose {
 const PROTOCOL_VERSION: &str = "phalanx/1/";
 
 impl Purpose {
-    /// The protocol version that announces the purpose to peers.
+    /// Returns the protocol version string for libp2p's identify message. The string tells peers what this host is used for.
     pub(crate) fn protocol_version(self) -> String {
         match self {
             Purpose::Cluster(key_shares) => {
@@ -109,11 +113,14 @@ impl Purpose {
 pub struct OtherShares {
     /// Peers that announced different key shares, and have not connected with matching ones since.
     pub instead: BTreeMap<PeerIndex, [u8; 8]>,
-    /// Peers that have run a second node with different key shares alongside the connected one, as after `phalanx edit`.
+    /// Peers whose operator has run two nodes at once, as happens after `phalanx edit`: one connected node with matching key shares, and
+    /// one with different key shares. The value is the first 8 bytes of the hash of those different shares.
     pub beside: BTreeMap<PeerIndex, [u8; 8]>,
 }
 
-/// Extracts the key share hash prefix from a running node's protocol version. A malformed hash is read as zeros.
+/// Parses the protocol version from a peer's identify message. A running node sends `phalanx/1/cluster/` followed by the first 8 bytes of
+/// its cluster's key share hash, in hex. Returns those bytes, or zeros if the hex is malformed. Returns `None` for any other protocol
+/// version.
 pub(crate) fn announced_shares(protocol_version: &str) -> Option<[u8; 8]> {
     let digits = protocol_version.strip_prefix(PROTOCOL_VERSION)?.strip_prefix("cluster/")?;
     Some(u64::from_str_radix(digits, 16).unwrap_or(0).to_be_bytes())

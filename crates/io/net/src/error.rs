@@ -11,7 +11,7 @@ pub enum Error {
         "peers must be numbered from 0 without gaps, up to 256 peers: found peer {found} at position {expected}"
     )]
     PeerOrder {
-        /// The position in the list.
+        /// The position in the configured peer list at which the numbering is wrong. The peer there should have had this index.
         expected: usize,
         /// The index of the peer at that position.
         found: PeerIndex,

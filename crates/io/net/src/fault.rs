@@ -30,14 +30,14 @@ pub enum PeerFault {
         /// Why it was refused.
         reject: Reject,
     },
-    /// One entry of a set was refused; the others were kept.
+    /// A peer's message contained a set of entries, and one entry was rejected. The other entries were kept.
     #[error("{}: entry {entry:?}: {reject}", .class.name())]
     Entry {
         /// The message class.
         class: Class,
         /// The entry's key as received, shortened.
         entry: String,
-        /// Why it was refused.
+        /// Why the entry was rejected.
         reject: Reject,
     },
     /// Decoding panicked. This is a Phalanx bug that the peer's message triggered.

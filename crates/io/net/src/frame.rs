@@ -66,7 +66,8 @@ impl Frame {
 #[derive(Clone)]
 pub(crate) struct Budget(Arc<Semaphore>);
 
-/// The unit in which budgets are counted, in bytes.
+/// The number of bytes that one semaphore permit of a `Budget` stands for. A `Budget` limits the memory that one peer's inbound frames
+/// occupy.
 pub(crate) const BUDGET_UNIT: usize = 1024;
 
 impl Budget {
@@ -86,7 +87,8 @@ impl Budget {
 #[derive(Debug)]
 pub(crate) struct Received {
     pub(crate) bytes: Bytes,
-    /// The reservation in the peer's byte budget. Dropped when the message has been handled, or has left the queue to the node.
+    /// The message's reservation in the peer's byte budget. It is dropped once the message has been handled, or once the node has taken the
+    /// message from its inbound queue.
     pub(crate) reserved: OwnedSemaphorePermit,
 }
 

@@ -254,7 +254,8 @@ impl Host {
         self.0.local_info.update(|info| info.gloas_gaps = bits);
     }
 
-    /// Sets the latest slot for which the operator has dismissed this node's missing signature. It is reported to peers.
+    /// Sets the latest slot in which this node failed to sign and the operator has since dismissed the failure. The slot is reported to
+    /// peers, so that they dismiss the failure too.
     pub fn set_repaired_slot(&self, slot: Option<u64>) {
         self.0.local_info.update(|info| info.repaired_slot = slot);
     }
@@ -264,8 +265,8 @@ impl Host {
         self.0.local_info.update(|info| info.next_lock_hash = Some(hash.map(Vec::from).unwrap_or_default()));
     }
 
-    /// Sets the nodes that this node depends on as relays, with one entry for each peer that is reachable through only one other node. The
-    /// list is reported to peers.
+    /// Sets the list of nodes that this node depends on as relays. The list is reported to peers. For each peer that this node can reach
+    /// through only one relaying node, `relays` yields that relaying node.
     pub fn set_sole_relays(&self, relays: impl Iterator<Item = PeerIndex>) {
         self.0.local_info.update(|info| info.sole_relays = relays.map(|relay| relay.0).collect());
     }

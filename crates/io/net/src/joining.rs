@@ -1,9 +1,10 @@
 //! Networking for joining a new cluster: invitees send queries to the creator's node, which responds (docs/protocol/joining.md).
 //!
-//! The operators do not know each other's node keys yet, so the invitations' keys serve as peer identities. A connection thus proves to the
-//! creator that the peer has an invitation, and to the peer that it has reached the node that invited it.
+//! The operators do not know each other's node keys yet, so the libp2p identities are keys that come from the invitations. A connection
+//! thus proves to the creator that the invitee has an invitation, and proves to the invitee that it has reached the creator.
 //!
-//! In a [`Subprotocol`](crate::Subprotocol), the same host carries queries and responses between running nodes.
+//! This module's `Host` also carries queries and responses between running nodes. It then runs in a [`Subprotocol`](crate::Subprotocol), a
+//! side channel on the nodes' existing connections.
 //!
 //! **Never here:** the content of queries and responses (`setup`).
 
@@ -34,8 +35,8 @@ use crate::streams::{self, Control, Inbound};
 
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/joining/1");
 
-/// The size limits for joining. A query holds a node record and a few addresses. The addresses for 65,536 validators fill half of a
-/// response.
+/// The size limits for queries and responses while joining a new cluster. A query is small: it holds a node record and a few network
+/// addresses. A response can be large: the Ethereum addresses for 65,536 validators take half of its limit.
 const JOINING: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 16 << 20 };
 /// How many maximum-size queries from one peer can be read concurrently.
 const PARALLEL: usize = 8;
@@ -58,7 +59,8 @@ pub struct QueryLimits {
     pub response_bytes: usize,
 }
 
-/// A running host that sends and receives queries. It stops on [`Host::shutdown`] or when dropped.
+/// A running libp2p host for request-response exchanges, such as those between an invitee and the creator of a new cluster. It stops on
+/// [`Host::shutdown`] or when dropped.
 pub struct Host {
     peer_map: Arc<PeerMap>,
     control: Control,

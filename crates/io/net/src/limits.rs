@@ -10,7 +10,9 @@ use crate::error::Error;
 /// `unread_per_peer` plus `bytes_per_peer`, 64 MiB in total, however many connections it has.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Maximum connections per peer. When another is established, the oldest is closed. The same number again may still be closing.
+    /// Maximum connections per peer. When another is established, one is closed: preferably one with an overdue ping, then a relayed one,
+    /// then the oldest. Closing can take a while, so libp2p's hard limit, which also counts closing connections, is eight times this
+    /// number.
     pub connections_per_peer: usize,
     /// Maximum inbound connections that are still in their handshake, across all addresses. A new one evicts an older one
     /// (`handshakes.rs`).
@@ -32,7 +34,8 @@ pub struct Limits {
     pub partials_frame: usize,
     /// The largest peer information frame, in bytes (docs/protocol/wire.md 2.4).
     pub peer_info_frame: usize,
-    /// The largest message of the rollback check, in bytes. It has about 70 bytes per validator.
+    /// The largest message of the rollback check, in bytes. In that check, peers report each validator's watermark (the highest epochs and
+    /// slot) that they have seen this node sign. A message has about 70 bytes per validator.
     pub watermark_frame: usize,
     /// The largest key ceremony frame, in bytes. A thousand validators with ten operators need about 500 kB.
     pub ceremony_frame: usize,
@@ -61,9 +64,10 @@ pub struct Limits {
     /// For this long after startup, a cluster's host redials at short intervals. When the cluster switches to a new lock, all nodes restart
     /// at about the same time, and must find each other before the next duty.
     pub eager_start: Duration,
-    /// The window in which a peer's connections count as one session, because both sides may have dialled at the same time. A peer that
-    /// connects again later must have restarted, or it would not have dialled. A connection that lasts less than this does not reset the
-    /// redial backoff.
+    /// Connections to a peer that open within this window count as one session, because both sides may have dialled at the same time. A
+    /// connection that the peer opens later means that the peer has restarted, since a peer that is still connected does not dial.
+    ///
+    /// This is also how long a connection must last to reset the redial backoff.
     pub same_session: Duration,
     /// Timeout for one dial, including the security handshake.
     pub dial_deadline: Duration,
@@ -79,7 +83,8 @@ pub struct Limits {
     pub ping_timeout: Duration,
     /// How overdue a ping response may be before messages move to another connection to the peer, if there is one.
     pub ping_lateness: Duration,
-    /// The number of consecutive failed pings, not counting the first, after which a connection is closed.
+    /// A connection is closed once libp2p has reported this many consecutive ping failures. libp2p does not report the first failure, so
+    /// the number of failed pings is one higher.
     pub ping_failures: u32,
     /// The interval between requests for peer information (docs/protocol/wire.md 2.5).
     pub peer_info_interval: Duration,

@@ -14,7 +14,7 @@ use libp2p::{Multiaddr, Swarm};
 use crate::address::{Transport, socket_of};
 use crate::error::Error;
 
-/// What is left to handle after a host has opened its listeners.
+/// The outcome of opening a host's listeners: the swarm events that still have to be processed, and the addresses that could not be bound.
 pub(crate) struct Opened<E> {
     /// Swarm events that arrived while the remaining listeners were still being opened.
     pub(crate) early: Vec<SwarmEvent<E>>,

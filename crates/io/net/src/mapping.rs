@@ -1,7 +1,7 @@
 //! Port mapping: requests that the home router forward the node's port to this machine (docs/operate/network.md).
 //!
-//! Requests go only to this machine's gateway, and no response can redirect them to another host. The work runs on its own thread, so a
-//! slow router delays no duty, and one mapping outlives all the hosts that are started during setup.
+//! Requests go only to this machine's gateway, and no response can redirect them to another machine. The work runs on its own thread, so a
+//! slow router delays no duty. The thread also keeps one mapping alive while cluster setup starts and stops several libp2p hosts.
 
 mod gateway;
 mod mapper;

@@ -46,11 +46,14 @@ pub(crate) struct Mesh {
     /// Streams that peers open.
     pub(crate) inbound: mpsc::Receiver<Inbound>,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Requests to dial a peer soon. Ignored for a subprotocol on another host's connections, whose peers are dialled when it opens.
+    /// Sends requests to dial a peer soon. The requests are ignored if this host is a subprotocol (a side channel) on another host's
+    /// connections. In that case, the peers are dialled when the subprotocol opens.
     pub(crate) dial_requests: mpsc::Sender<PeerIndex>,
-    /// Peers whose address led to another program of the same operator.
+    /// Receives each peer for which a connection reached the wrong process of the right operator. For example, a key ceremony may reach the
+    /// operator's running node, which has the same peer ID.
     pub(crate) other_programs: mpsc::Receiver<PeerIndex>,
-    /// Peers that have announced different key shares since they last connected with matching ones.
+    /// The peers that have announced a different key share hash from this node's, which means that they run another generation of the
+    /// cluster's key shares. A peer is removed from `OtherShares::instead` once it connects with a matching hash.
     pub(crate) other_shares: watch::Receiver<OtherShares>,
     /// The listen addresses, with the ports that were actually bound.
     pub(crate) listening: Vec<Multiaddr>,

@@ -127,7 +127,8 @@ pub(crate) struct Metrics {
     /// The sums and counts of `ping_seconds`, since a histogram cannot be read. They are not registered.
     ping_totals: Family<Peer, (Counter<f64, AtomicU64>, Counter)>,
     pub(crate) ping_success: Family<Peer, Gauge>,
-    /// The latest round-trip time per peer. Neither this metric nor `signs_of_life` is registered.
+    /// The latest round-trip time per peer. This metric and `signs_of_life` are for internal use: they are not in the Prometheus registry,
+    /// so they are not exported.
     last_ping_seconds: Family<Peer, Gauge<f64, AtomicU64>>,
     pub(crate) signs_of_life: Family<Peer, Counter>,
     pub(crate) send_seconds: SecondsByPeer<Sent>,

@@ -12,7 +12,8 @@ use crate::frame::Frame;
 
 /// The content of an outgoing message.
 pub(crate) enum Content {
-    /// A consensus message. In the fast encoding, it carries only its own value or none.
+    /// A consensus message. Phalanx's fast encoding includes only the consensus value that the message itself refers to, and only if
+    /// `sends_value` is set.
     Vote {
         message: ConsensusMessage,
         sends_value: bool,
@@ -46,7 +47,8 @@ impl Outgoing {
         Outgoing(Arc::new(Shared { content, weight, in_charon: OnceLock::new(), in_fast: OnceLock::new() }))
     }
 
-    /// Returns the message's approximate size in bytes, both in memory and in its larger encoding.
+    /// Returns the message's approximate size in bytes. The estimate applies both to the message in memory and to the larger of its two
+    /// wire encodings (Charon's, or Phalanx's fast encoding).
     pub(crate) fn weight(&self) -> usize {
         self.0.weight
     }

@@ -67,9 +67,10 @@ impl MessageReceiver {
         drop(slot);
     }
 
-    /// Handles the messages of a shared stream one after the other, so that a peer that sends too many is slowed down.
+    /// Reads and handles the messages on a shared stream, which is a long-lived stream that carries many small messages. Handling them one
+    /// at a time slows down a peer that sends too many.
     ///
-    /// A stream of the fast protocol may have one large message instead of many small ones.
+    /// In the fast encoding, a stream may carry one large message instead, so its first message has a higher size limit.
     async fn handle_all(
         &self,
         from: PeerIndex,

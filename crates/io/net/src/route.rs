@@ -30,7 +30,8 @@ impl Exposure {
         Exposure { shown }
     }
 
-    /// Like `now`, with the IP addresses in `listen` as the operator's chosen addresses.
+    /// Calls `Exposure::now` to find the addresses that this machine may publish. The IP addresses in `listen` are always included, because
+    /// the operator configured them.
     pub(crate) fn of_listener(listen: &[Multiaddr]) -> Exposure {
         Exposure::now(listen.iter().filter_map(ip_of))
     }
@@ -98,8 +99,10 @@ impl WayOut {
         Some(WayOut::of(&table, source, &Exit { name, is_tunnel: interface.is_p2p() }))
     }
 
-    /// Finds the outgoing route in `table`, Linux's main routing table. OpenVPN adds two `/1` routes to that table, while wg-quick and
-    /// Tailscale bypass it with a policy rule.
+    /// Determines how this machine's traffic reaches the internet, from `table`, the text of Linux's main routing table.
+    ///
+    /// A VPN sets `is_detour` in one of two ways. OpenVPN adds two `/1` routes, so the best route is not the default route. wg-quick and
+    /// Tailscale bypass the table with a policy rule, so the best route does not use the interface `exit`.
     fn of(table: &str, source: Ipv4Addr, exit: &Exit) -> WayOut {
         let routes = table.lines().filter_map(Route::parse);
         let matching = routes.filter(|route| ANY_IPV4 & route.mask == route.destination);

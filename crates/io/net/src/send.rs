@@ -43,7 +43,8 @@ pub(crate) enum SendError {
 }
 
 impl SendError {
-    /// Whether to retry on the same connection. An unconfirmed message has probably arrived.
+    /// Whether to retry the send on the same connection. A message that was sent but not confirmed in time is not retried, because it has
+    /// probably arrived.
     fn is_worth_a_retry(&self, encoding: Encoding) -> bool {
         match self {
             // The stream was reset, or an old program has taken the peer's place so quickly that no new session began.
@@ -183,14 +184,19 @@ impl PeerSender {
         Ok(Encoding::of_shared(&protocol).map(|encoding| (encoding, stream, counted())))
     }
 
-    /// Returns a ticket for the write order if the message is large and in Charon's encoding. The fast encoding needs no such order: its
-    /// votes do not repeat the proposal, and a proposal must not wait for a payload or another duty's value.
+    /// If the message is large and in Charon's encoding, returns a ticket: its place in the queue of large messages, which are written one
+    /// at a time. In that encoding, votes repeat the proposal and must not overtake it.
+    ///
+    /// The fast encoding needs no queue, because its votes do not repeat the proposal. A queue would also make a proposal wait behind a
+    /// payload or another duty's value.
     fn ticket(&self, message: &QueuedMessage, encoding: Encoding) -> Option<LockTicket> {
         self.write_order.ticket(if encoding == Encoding::Charon { message.outgoing.weight() } else { 0 })
     }
 
-    /// Sends the message on its own stream, after all messages with earlier tickets. The ticket is released once the message is written or
-    /// abandoned. If the session ends, the message is requeued, because the peer may use another encoding in the next session.
+    /// Sends the message on its own stream. `ticket`, if given, is the message's place in the queue of large messages, which are written
+    /// one at a time. The ticket is released once the message is written or abandoned.
+    ///
+    /// If the session with the peer ends, the message is requeued, because the peer may use another encoding in the next session.
     async fn deliver(
         &self,
         message: QueuedMessage,

@@ -31,7 +31,8 @@ const REOPEN_DELAY: Duration = Duration::from_millis(500);
 pub(crate) struct SharedStream {
     /// The number of the peer session to which the other fields apply.
     session: Option<u64>,
-    /// The peer's encoding. `None` until it has responded to a stream offer in this session.
+    /// The wire encoding that the peer accepts. It is learned by trying to open a shared stream, and is `None` until the peer has responded
+    /// to such an attempt in this session.
     encoding: Option<Encoding>,
     /// The open shared stream. While it is `None`, each message needs its own stream.
     open: Option<Open>,
@@ -50,8 +51,8 @@ struct Open {
 }
 
 impl SharedStream {
-    /// Returns true if a shared stream should be offered now. A new session resets what is known about the peer, because it may now be
-    /// running different software.
+    /// Returns true if it is time to try opening a shared stream (one long-lived stream for many small messages) to the peer. A new
+    /// `session` number, as after a reconnect, resets what is known about the peer, because the peer may be running different software.
     pub(crate) fn needs_offer(&mut self, session: u64) -> bool {
         if self.session != Some(session) {
             self.session = Some(session);
@@ -62,7 +63,7 @@ impl SharedStream {
         self.offer_at.is_some_and(|at| at <= Instant::now())
     }
 
-    /// Waits until the next offer is due, which may be never.
+    /// Waits until it is time for the next attempt to open a shared stream. Never completes if no attempt is scheduled.
     pub(crate) fn offer_is_due(&self) -> impl Future<Output = ()> + use<> {
         let at = self.offer_at;
         async move {
@@ -73,7 +74,8 @@ impl SharedStream {
         }
     }
 
-    /// Records the result of a stream offer. Returns the earlier messages that may not have arrived, for resending.
+    /// Records the result of an attempt to open a shared stream to the peer. Returns the earlier messages that may not have arrived, for
+    /// resending.
     pub(crate) fn offered(&mut self, result: Result<Option<Accepted>, OpenError>) -> Vec<QueuedMessage> {
         self.offer_at = None;
         match result {
@@ -88,13 +90,14 @@ impl SharedStream {
         self.written.drain(..).map(|(_, message)| message).collect()
     }
 
-    /// Returns the encoding in which to send. Until the peer has responded to an offer, this is Charon's, which every peer supports.
+    /// Returns the wire encoding for messages to this peer. Until the peer has responded to an attempt to open a shared stream, this is
+    /// Charon's encoding, which every peer supports.
     pub(crate) fn encoding(&self) -> Encoding {
         self.encoding.unwrap_or(Encoding::Charon)
     }
 
-    /// Handles a message that the current encoding cannot represent. Keeps it for the next offer if the peer's encoding is still unknown,
-    /// and drops it otherwise.
+    /// Handles a message that the current encoding cannot represent. If the peer's encoding is still unknown, keeps the message until after
+    /// the next attempt to open a shared stream. Otherwise drops the message.
     pub(crate) fn withhold(&mut self, message: QueuedMessage) {
         if self.encoding.is_none() {
             self.keep(message, Instant::now());
@@ -135,10 +138,11 @@ impl SharedStream {
         self.give_up();
     }
 
-    /// Drops the broken stream and schedules the next offer. The written messages are only resent after that offer.
+    /// Drops the broken stream, and schedules an attempt to reopen it after `REOPEN_DELAY`. Messages that were written to the broken stream
+    /// are only resent after that attempt.
     ///
-    /// If the peer is shutting down, its session ends during the delay, and its next session gets the messages. Resent immediately, they
-    /// would only reach the exiting process.
+    /// The delay matters if the peer is shutting down. Messages resent immediately would only reach the exiting process. With the delay,
+    /// the peer's session ends first, and its next session gets the messages.
     fn give_up(&mut self) {
         self.open = None;
         self.offer_at = Some(Instant::now() + REOPEN_DELAY);

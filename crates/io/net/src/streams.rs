@@ -74,7 +74,8 @@ pub(crate) fn is_rejection(error: &std::io::Error) -> bool {
 #[derive(Debug)]
 pub(crate) struct OpenRequest {
     pub(crate) protocols: Vec<StreamProtocol>,
-    /// Whether the stream may use a recovery link, which leads to a node with different key shares.
+    /// Whether the stream may be opened on a recovery link. That is a connection to a node with another generation of key shares, kept so
+    /// that the outdated node can learn that its shares have expired.
     pub(crate) uses_recovery_link: bool,
     pub(crate) reply: oneshot::Sender<Result<(StreamProtocol, Stream), OpenError>>,
 }
@@ -97,7 +98,8 @@ impl Control {
         Control { subprotocol: Some(Arc::new(Opener::new(name, peers, deadline))), ..self.clone() }
     }
 
-    /// Sets whether streams may also use recovery links, which lead to peers with different key shares.
+    /// Sets whether streams may also be opened on recovery links. These are connections to nodes with another generation of key shares,
+    /// kept so that the outdated node can learn that its shares have expired.
     pub(crate) fn with_recovery_links(self, has_recovery_links: bool) -> Control {
         Control { has_recovery_links, ..self }
     }
@@ -174,7 +176,8 @@ pub(crate) struct Behaviour {
     requests: mpsc::Receiver<(PeerId, OpenRequest)>,
     /// The connection on which streams to each peer are opened.
     chosen: BTreeMap<PeerId, ConnectionId>,
-    /// The connection for recovery streams to each peer's node with different key shares.
+    /// The connection on which recovery protocol streams to each peer are opened. It leads to a node that has the peer's identity, but runs
+    /// another generation of key shares.
     recovery_links: BTreeMap<PeerId, ConnectionId>,
     pub(crate) traffic: Traffic,
 }

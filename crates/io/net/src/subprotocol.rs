@@ -21,13 +21,15 @@ pub(crate) const MAX_GUESTS: usize = 32;
 /// Maximum length of a subprotocol's name.
 const MAX_NAME: usize = 80;
 
-/// A named channel that separates one host's streams from those of other hosts on the same connections.
+/// A named side channel on a node's libp2p connections. It lets another `Host` in the same process, such as a key ceremony's, share those
+/// connections while keeping its streams separate.
 #[derive(Clone)]
 pub struct Subprotocol {
     /// The name, which must be identical on all peers: 1 to 80 characters from `a-z`, `0-9`, `/` and `-`.
     pub name: String,
-    /// The running host whose key and connections are used. The subprotocol's own `listen`, `external`, `relays` and `refused` are then
-    /// ignored. If `None`, the host opens its own connections, as a joining operator's host does.
+    /// The already running host whose identity key and connections this subprotocol borrows. If set, `listen`, `external`, `relays` and
+    /// `refused` are ignored in the borrowing host's `HostConfig`. If `None`, that host opens its own connections, as a joining operator's
+    /// host does.
     pub carrier: Option<Carrier>,
 }
 
@@ -50,7 +52,8 @@ pub struct Carrier {
     pub(crate) listening: Vec<Multiaddr>,
     pub(crate) control: Control,
     pub(crate) requests: mpsc::Sender<Request>,
-    /// See [`Carrier::with_recovery_links`].
+    /// Whether subprotocols opened through this handle also reach peers that run another generation of key shares. See
+    /// [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
 }
 
@@ -63,15 +66,17 @@ pub(crate) enum Request {
     Snapshot(oneshot::Sender<AddressSnapshot>),
 }
 
-/// The driver's record of a subprotocol: its name, its protocols, its peers and its channels.
+/// The state of one subprotocol (a side channel on the host's connections): its name, stream protocols, peers and channels. It is kept by
+/// `Driver`, the task that owns the connections.
 pub(crate) struct Opening {
     pub(crate) name: String,
     pub(crate) protocols: Vec<StreamProtocol>,
     /// The other peers, each with its index in the subprotocol and its addresses.
     pub(crate) peers: BTreeMap<PeerId, (PeerIndex, Vec<Multiaddr>)>,
-    /// See [`Carrier::with_recovery_links`].
+    /// Whether this subprotocol also reaches peers that run another generation of key shares. See [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
-    /// Publishes the session numbers of the connected peers, keyed by their indices in the subprotocol.
+    /// Publishes which of this subprotocol's peers are connected. The key is the peer's index in the subprotocol. The value is a session
+    /// number, which changes when the peer reconnects.
     pub(crate) connected: watch::Sender<BTreeMap<PeerIndex, u64>>,
     /// Cancelling this token closes the subprotocol.
     pub(crate) shutdown: CancellationToken,
@@ -88,7 +93,8 @@ impl Carrier {
         Carrier { has_recovery_links: true, ..self }
     }
 
-    /// Allows this peer ID to connect briefly as a visitor, and to use any subprotocol opened from now on that lists it as a peer.
+    /// Admits this peer ID as a visitor: a node that may connect briefly to send queries. The visitor may use a subprotocol (side channel)
+    /// only if the subprotocol is opened after this call and lists the visitor as a peer.
     pub fn admit_visitor(&self, id: PeerId) {
         self.visitors.add(id, tokio::time::Instant::now());
     }

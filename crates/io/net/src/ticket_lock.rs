@@ -8,8 +8,9 @@ use std::sync::Arc;
 use futures::FutureExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Messages of at least this size are written one at a time. Sent in parallel, they would all arrive as late as the last one. A proposal
-/// must arrive before the votes for it, which repeat it (docs/protocol/wire.md 4.1).
+/// Messages of at least this many bytes are written to a peer one at a time, in order. If they were sent in parallel, all of them would
+/// arrive as late as the last one. The order matters in Charon's encoding: each vote repeats the proposed value, and the proposal must
+/// arrive before those votes (docs/protocol/wire.md 4.1).
 pub(crate) const LARGE: usize = 128 << 10;
 
 /// A fair lock that is granted in the order in which tickets were issued. Clones share the lock.
@@ -29,7 +30,8 @@ impl TicketLock {
         TicketLock(Arc::new(Semaphore::new(1)))
     }
 
-    /// Issues the next ticket if `bytes` is at least `LARGE`. Smaller messages need none.
+    /// Returns the next ticket (a place in the lock's queue) for a message of `bytes` bytes, so that large messages are written one at a
+    /// time. Returns `None` for a message smaller than `LARGE`, which need not wait.
     pub(crate) fn ticket(&self, bytes: usize) -> Option<LockTicket> {
         if bytes >= LARGE { Some(self.next()) } else { None }
     }

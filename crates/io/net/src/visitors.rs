@@ -1,7 +1,8 @@
-//! Visitors: nodes that may connect briefly to send queries in a subprotocol (docs/protocol/recovery.md).
+//! Visitors: nodes that may connect briefly to send queries in a subprotocol, which is a side channel on this node's connections
+//! (docs/protocol/recovery.md).
 //!
-//! A visitor has its own peer ID, so it is never mistaken for the peer with the same node key, which may be running at the same time.
-//! Unlike a guest, it is never dialled, and cannot use this node as a relay.
+//! A visitor uses a different peer ID from its operator's node. So it is never mistaken for that node, which may be running at the same
+//! time. Unlike a guest (another kind of outside peer in a subprotocol), a visitor is never dialled, and cannot use this node as a relay.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ const LONGEST_VISIT: Duration = Duration::from_secs(300);
 /// Maximum connections per visitor, which dials directly and through a relay at the same time.
 const CONNECTIONS: usize = 2;
 
-/// The rate limit and burst for one visitor's new connections.
+/// How many new connections per second one visitor (a node that connects briefly to send queries) may open. `BURST` is how many it may open
+/// at once.
 const PER_SECOND: u32 = 1;
 const BURST: u32 = 8;
 
@@ -45,8 +47,8 @@ impl Visitors {
         self.0.lock().contains_key(id)
     }
 
-    /// Returns true if `id` is a visitor and is within its connection rate limit. Rejected attempts do not count, so a flood has no lasting
-    /// effect.
+    /// Returns true if `id` has been admitted as a visitor (a node that may connect briefly to send queries), and is within its connection
+    /// rate limit. Rejected attempts do not count towards the limit, so a flood has no lasting effect.
     pub(crate) fn admit(&self, id: &PeerId, now: Instant) -> bool {
         let mut all = self.0.lock();
         let admitted = all.get_mut(id).filter(|visitor| now >= visitor.refused_until);

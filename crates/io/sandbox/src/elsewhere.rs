@@ -34,7 +34,8 @@ pub const PULSE: std::time::Duration = std::time::Duration::from_secs(1);
 /// Does nothing, because this system has no confined processes.
 pub fn send_pulse(_child: u32) {}
 
-/// Always fails, because this system does not support confinement.
+/// Always fails, because this system does not support sandboxing. Elsewhere, this starts a thread that suspends the sandboxed process
+/// whenever its parent stops sending a regular `SIGCONT` (the pulse).
 pub fn start_pulse_watchdog() -> io::Result<()> {
     Err(Unsupported.into())
 }

@@ -17,8 +17,9 @@ use parking_lot::Mutex;
 /// signature is simply verified like any other.
 const MOST_OWN: usize = 16_384;
 
-/// The capacity of the cache of decoded signatures, which takes 3 MiB including the hashed messages. A signature that peers have made
-/// unnecessary is never consumed, and stays cached. An evicted signature is simply decoded again.
+/// The capacity of the cache of decoded signatures, which takes 3 MiB including the hashed messages. An entry is removed when it is used.
+/// If the peers' signatures already suffice, this node's signature is never used, and stays cached until it is evicted. An evicted
+/// signature is simply decoded again.
 const MOST_DECODED: usize = 4_096;
 
 /// The cluster's public keys, parsed once and then used to verify and combine partial signatures.
@@ -120,8 +121,8 @@ impl KeyTable {
         }
     }
 
-    /// [`trust`](KeyTable::trust)s a signature that this node has just created with `share`. Also caches it, so that the table need not
-    /// decode it or hash its message again.
+    /// Marks a signature that this node has just created with `share` as trusted, so that it skips verification once (see
+    /// [`trust`](KeyTable::trust)). Also caches the signature, so that the table need not decode it or hash its message again.
     pub fn take_own(
         &self,
         OwnSignature { key, bytes, signature, message }: OwnSignature,

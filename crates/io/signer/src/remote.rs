@@ -56,7 +56,8 @@ pub struct RemoteSigner {
     spec: OnceLock<Spec>,
     listed: RwLock<Listed>,
     gloas: Mutex<gloas::Experience>,
-    /// Whether each signature is verified here, as commands need. A running node verifies signatures in batches when they are submitted.
+    /// Whether this client verifies each signature that the remote signer returns. CLI commands need this. A running node does not, because
+    /// it verifies signatures in batches when they are submitted.
     verifies: bool,
 }
 

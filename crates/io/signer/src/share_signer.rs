@@ -30,7 +30,7 @@ pub struct ShareSources {
     pub key_cache: Option<PathBuf>,
     /// The node's remote signers, in order of preference.
     pub remote_signers: Vec<RemoteSignerConfig>,
-    /// The node's share index, if known. It is only used to choose when shares of several nodes are found.
+    /// The node's share index, if known. It is only needed if key shares of several nodes are found, and then selects which ones to use.
     pub share: Option<ShareIndex>,
 }
 

@@ -20,11 +20,11 @@ use self::retries::{Delays, WatchedSigner, is_final};
 use crate::Assignment;
 use crate::remote::AT_ONCE;
 
-/// The maximum time for which a finished signature waits to be batched with others from its signing order. Each batch costs a message to
-/// every peer, and a request to every beacon node.
+/// The maximum time for which a finished signature waits to be batched with others from the same `SigningOrder` (a list of messages to
+/// sign). Each batch costs a message to every peer, and a request to every beacon node.
 const BATCH_TIME: Duration = Duration::from_millis(100);
 
-/// The result for each message of an order.
+/// The signature or error for each message in a `SigningOrder`, which is a list of messages to sign.
 type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 
 /// The signers of a node, in order of preference.
@@ -78,8 +78,8 @@ impl Signers {
         stream::select_all(parts)
     }
 
-    /// Signs messages whose key shares the same signers hold. The node's own keystores sign them together, and whatever remains is
-    /// requested message by message, with retries.
+    /// Signs the messages in `part`. `holders` lists the signers that hold the key shares for all of these messages. If the first signer is
+    /// the node's own keystores, it signs them in one batch. Any remaining messages are requested one by one, with retries.
     async fn sign_part(&self, holders: Vec<usize>, part: SigningOrder) -> BoxStream<'_, NumberedSignature> {
         let Some(first) = holders.first().map(|position| &self.signers[*position].signer) else {
             return stream::iter(no_share_errors(&part).into_iter().enumerate()).boxed();
@@ -108,8 +108,8 @@ impl Signers {
         stream::iter(finished).chain(running).boxed()
     }
 
-    /// Signs an order with a single message. Whenever a signer fails or is slow, the request also goes to the next one. The first signature
-    /// or rejection wins.
+    /// Signs `message`, a `SigningOrder` that contains exactly one message. Whenever a signer in `holders` fails or is slow, the request
+    /// also goes to the next signer. Returns the first signature or rejection.
     async fn sign_message(
         &self,
         mut holders: Vec<usize>,

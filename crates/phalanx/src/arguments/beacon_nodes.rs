@@ -26,13 +26,14 @@ pub(crate) struct SeveralBeaconNodes {
     beacon_node_clients: Vec<String>,
 }
 
-/// A node's beacon nodes, each once.
+/// The beacon nodes that this node is configured to use, without duplicates.
 #[derive(Default)]
 pub(crate) struct ChosenBeaconNodes {
     pub(crate) main: Vec<Url>,
     pub(crate) fallbacks: Vec<Url>,
     pub(crate) spares: Vec<Url>,
-    /// One entry for each of them, in that order.
+    /// The consensus and execution clients behind each beacon node. There is one entry per URL: first for `main`, then for `fallbacks`,
+    /// then for `spares`.
     pub(crate) clients: Vec<Clients>,
     pub(crate) quorum: Option<u8>,
     pub(crate) two_clients: bool,

@@ -134,7 +134,7 @@ const DASHBOARD: &str =
 
 const FOR_EXPERTS: &str = "Advanced";
 
-/// The headings in the long help of `up`, in the order in which they follow the first flags.
+/// The section headings in `phalanx up --help`, in display order. These sections come after the first group of flags.
 const HEADINGS_OF_UP: [&str; 10] = [
     "New cluster",
     "Beacon node",

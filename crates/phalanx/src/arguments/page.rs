@@ -54,8 +54,9 @@ const GUIDES: &[(&str, &str)] = &[
 /// A function that adds flags to a command.
 type Adds = fn(Command) -> Command;
 
-/// Flags that several commands share and that are listed once: the name of their struct, the title, and the function
-/// that adds them to a command. A struct comes after those that it contains.
+/// The groups of flags that several commands share, which the reference page lists only once. Each tuple holds the name of the clap struct,
+/// the section title, and the function that adds the flags to a command. If one struct contains another, the inner struct must be listed
+/// first.
 const SHARED: &[(&str, &str, Adds)] = &[
     ("Log", "Log", Log::augment_args),
     ("Testnet", "Custom networks", Testnet::augment_args),
@@ -143,7 +144,7 @@ fn write_command(name: &str, command: &Command, page: &mut String) {
     }
 }
 
-/// The flags of a shared struct, without those of the structs that it contains.
+/// Returns the flags that the clap struct at `SHARED[index]` declares itself. Flags of the structs nested in it are left out.
 fn members(index: usize) -> Vec<Arg> {
     let flags = |(_, _, augment): &(&str, &str, fn(Command) -> Command)| {
         augment(Command::new("none")).get_arguments().cloned().collect::<Vec<_>>()

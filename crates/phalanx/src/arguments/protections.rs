@@ -1,5 +1,5 @@
-//! Marks the flags that can turn a protection off. A flag declares this by joining one of the groups below. The value that disables a
-//! protection is never carried over from an earlier run.
+//! Marks the flags that can turn a protection off. A flag is marked by adding it to one of the clap `ArgGroup`s defined here. A node can
+//! reuse the settings of its last start, but never reuses a value that turns a protection off.
 
 use clap::{ArgGroup, Command};
 

@@ -104,8 +104,10 @@ impl Signing {
         passphrase::for_keystores(keystores, self.validator_keys_password_file.as_deref())
     }
 
-    /// Returns the remote signers' configurations. All HTTPS signers share the same certificates. HTTP signers get none, unless no signer
-    /// uses HTTPS: then the certificate flags are a mistake, and are passed on so that the client reports it.
+    /// Returns the remote signers' configurations. The TLS certificate flags apply to every HTTPS signer, and not to plain HTTP signers.
+    ///
+    /// If no signer uses HTTPS, any certificate flags are a mistake. They are then passed to the HTTP signers, so that the signer client
+    /// reports the error.
     pub(crate) fn remote_signers(&self) -> Vec<RemoteSignerConfig> {
         let client_certificate = self.web3signer_cert_file.clone().zip(self.web3signer_key_file.clone());
         let some_have_tls = self.web3signer_url.iter().any(|Secret(url)| url.scheme() == "https");

@@ -93,8 +93,8 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
     })
 }
 
-/// Fails if the node would drop keystores, or only warns if it has a remote signer. The node would start, but could not otherwise sign for
-/// those validators.
+/// Fails if the node could not use some of its keystores. `dropped` holds the reason for each. The node would still start, but could not
+/// sign for those validators. Only warns if the node has a remote signer, which may sign for them instead.
 fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Result<()> {
     let mut reasons: Vec<String> =
         dropped.iter().take(NAMED_KEYSTORES).map(|why| terminal::one_line(why)).collect();

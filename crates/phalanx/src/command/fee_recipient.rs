@@ -61,8 +61,9 @@ struct PartialRegistrations {
     fork_version: Version,
     /// The registrations, signed with the share.
     registrations: Vec<SignedValidatorRegistration>,
-    /// When only the gas limit changes: the timestamp of the registration from which the initiating operator copied each fee recipient. An
-    /// operator with a later registration can then detect that the file would revert it.
+    /// Set when only the gas limit changes. For each validator, the timestamp of the registration from which the initiating operator copied
+    /// the fee recipient. An operator who has a later registration can then detect that this change would restore an outdated fee
+    /// recipient.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }

@@ -1,4 +1,4 @@
-//! `phalanx notify test`.
+//! `phalanx notify test`: sends a test message to each configured alert destination.
 
 use std::process::ExitCode;
 

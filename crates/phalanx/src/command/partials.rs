@@ -66,7 +66,8 @@ pub(super) fn parse<T: DeserializeOwned>(path: &Path, file: &[u8], format: Forma
     documents.map_err(|why| anyhow!("cannot use {}: {why}", path.display()))
 }
 
-/// Verifies the signatures of an operator's file and adds them. `to_sign` gives a message's validator and signing root.
+/// Verifies the partial signatures from one operator's file, and adds them to `gathered`. `to_sign` returns a message's validator and
+/// signing root.
 pub(super) fn gather<M: Ord>(
     gathered: &mut Gathered<M>,
     (path, share): (&Path, u8),
@@ -103,7 +104,8 @@ pub(super) fn missing(partials: &BTreeMap<ShareIndex, SignatureBytes>, threshold
     Some(format!("{} must sign (signed so far: {})", count(missing, "more operator"), signed.join(", ")))
 }
 
-/// Combines the partial signatures of each message. No message may have signatures [`missing`].
+/// Combines the partial signatures of each message into a full signature. Every message must have enough partial signatures, which the
+/// caller can check with [`missing`].
 pub(super) fn combine<M: Copy>(
     gathered: Gathered<M>,
     keys: &KeyTable,

@@ -80,7 +80,8 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Describes the steps of the most recently lost blocks. The history keeps them for a year, whereas a recording only covers hours.
+/// Describes the proposal timeline of each of the most recently missed blocks. The timelines come from the earnings database at `history`,
+/// which keeps them for a year. A duty trace only covers hours.
 fn lost_blocks(history: &std::path::Path) -> Vec<String> {
     let read = earnings::Reader::open(history, store::clock::unix_now())
         .and_then(|reader| reader.steps_of_lost_blocks());
@@ -264,7 +265,8 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
     })
 }
 
-/// Describes any change that these outputs report in a split among the beacon nodes, or in the cluster's exposure to one client's bug.
+/// Returns a line of text for two kinds of event in the engine's `outputs`. One is a change in a chain split among the beacon nodes. The
+/// other is a change in how exposed the cluster is to a bug in a single client.
 fn review(outputs: &[Output]) -> Vec<String> {
     let mut overview = None;
     let mut lines = Vec::new();

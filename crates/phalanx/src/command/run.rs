@@ -28,8 +28,9 @@ use crate::{passphrase, terminal};
 /// be offline during the restart.
 const VERIFIED_LOCK: &str = "PHALANX_JUDGED_LOCK";
 
-/// The environment variable that stops a restarted process from trusting the ledger. The operator's confirmation applied to the ledger at
-/// startup. If the clock has jumped, the machine and its disk may have been reset to an earlier snapshot.
+/// The environment variable that makes a process ignore `--trust-ledger` when it restarts after a clock jump. That flag only vouched for
+/// the slashing protection database as it was at the original startup. A clock jump may mean that the machine and its disk were reset to an
+/// earlier snapshot.
 const CLOCK_JUMPED: &str = "_PHALANX_CLOCK_JUMPED";
 
 /// Runs a node until it is stopped.
@@ -152,8 +153,8 @@ fn replace_process(
     anyhow::Error::new(command.exec()).context("failed to restart Phalanx; start it again manually")
 }
 
-/// Verifies the wallets of the lock if an execution node or a custom network is given. Otherwise the node verifies
-/// them itself. Returns the hash of the verified lock.
+/// Verifies the wallet signatures on the cluster definition in the lock, and returns the lock's hash. Returns `None` with `--no-verify`, or
+/// if neither an execution node nor a custom network is given. In the latter case, the node verifies the signatures itself when it starts.
 pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth::Root>> {
     let wallets = &arguments.wallets;
     let has_means = wallets.execution_client_rpc_endpoint.is_some() || wallets.testnet.network().is_some();

@@ -166,8 +166,8 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the highest target epoch that the history has for the validators' whole keys. A cluster's validator client lists key shares
-/// instead.
+/// Returns the highest target epoch that `history` records under the validators' own public keys. Entries under the public keys of key
+/// shares, which is what a cluster's validator client exports, are ignored.
 fn last_target_of_whole_keys(history: &Interchange, lock: &Lock) -> Option<Epoch> {
     let ours: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
     history.last_target(|key| ours.contains(key))
@@ -226,8 +226,8 @@ fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Resu
     Ok(root)
 }
 
-/// Completes the history with its network and the validators that have never signed. Empty lists do not prove that a validator never
-/// signed, so the operator has to confirm it.
+/// Fills in what an imported signing history leaves out: its network, and the validators that have never signed. An entry with no blocks
+/// and no attestations does not prove that a validator never signed, so the operator has to confirm that.
 fn complete(
     arguments: &SlashingImport,
     owner: &Owner,

@@ -115,8 +115,11 @@ impl Settings {
         self.read_file(if is_explicit { Origin::File(own) } else { Origin::NodeFile(own) })
     }
 
-    /// Returns the default for `validator-keys-dir`, if any. `phalanx run` leaves the keystores to a validator client, unless the operator
-    /// selected a directory that `phalanx up` created. A start that repeats the last one uses the saved setting instead.
+    /// Returns the default for `validator-keys-dir`, if any.
+    ///
+    /// `phalanx run` normally has no default, because a separate validator client signs with the keystores. It only gets one if the
+    /// operator selected a data directory that `phalanx up` created. Even then, if `repeats_last_start` is set, the value saved in
+    /// `last-start.toml` applies instead.
     fn default_keystores(&self, directory: &Directory, repeats_last_start: bool) -> Option<PathBuf> {
         if !self.describes_node() {
             return Some(

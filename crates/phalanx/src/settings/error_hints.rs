@@ -14,13 +14,14 @@ use super::rules::Rule;
 
 pub(crate) const RESTORE: &str = "To restore a node from a backup: phalanx restore FILE";
 
-/// The node's location according to the settings, and what exists there.
+/// The paths of the node's directory, cluster lock and ledger according to the settings, and whether a node exists there.
 struct Place {
     directory: PathBuf,
     lock: PathBuf,
     ledger: PathBuf,
     has_node: bool,
-    /// True if there is no sign that a node was ever here. A node that has only lost its lock should get the original error.
+    /// True if there is no sign that `directory` ever held a node. Only then is a missing file reported as a missing node. A node that has
+    /// only lost its lock should get the error about the missing file.
     is_vacant: bool,
 }
 
@@ -52,7 +53,8 @@ impl Place {
 }
 
 impl Settings {
-    /// Adds help text to the error, or replaces the error, if the state of the data directory explains it better.
+    /// Improves `error` based on the state of the data directory. Depending on that state, it adds help text or returns a clearer error,
+    /// such as that the directory contains no node.
     pub(crate) fn with_help(&self, mut error: Explanation) -> Explanation {
         let Some(place) = self.place() else { return error };
         // The cause may be a flag that the operator has not typed this time.

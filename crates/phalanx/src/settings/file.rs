@@ -83,8 +83,8 @@ impl Settings {
         self.offer(settings)
     }
 
-    /// Returns true if the command operates on a node, and `path` is the config file that `phalanx up` wrote for the node in the same
-    /// directory.
+    /// Returns true if `path` is a config file that `phalanx up` wrote, and belongs to the cluster lock next to it. Always false for a
+    /// command that has no `--lock-file` flag.
     pub(super) fn is_of_up(&self, path: &Path) -> bool {
         self.flag("lock-file").is_some()
             && path.with_file_name(names::LOCK).exists()
@@ -111,8 +111,11 @@ fn names_another_lock(file: &Path, pairs: &Pairs) -> bool {
     })
 }
 
-/// Returns the keys that `phalanx up` wrote for the files next to the config file, each with the file's name. Their paths are relative to
-/// where `up` ran, so in a copied directory they still point to the original.
+/// Finds the path settings that `phalanx up` wrote for the node's own lock, identity key and keystores. Returns each setting's name with
+/// its file name.
+///
+/// These paths are relative to the directory in which `up` ran. So if the node's directory is copied, the paths in the copy still point to
+/// the original directory.
 fn own_paths(pairs: &Pairs) -> Vec<(&'static str, &'static str)> {
     let Some(lock) = lock_in(pairs).filter(|lock| lock.ends_with(names::LOCK)) else { return Vec::new() };
     let all = [
@@ -180,8 +183,9 @@ pub(super) fn parse_toml(path: &Path, text: &str, warnings: &mut Vec<String>) ->
     table.into_iter().map(setting).collect()
 }
 
-/// Joins list items with commas. Drops any peer or relay address that would not survive being split again: another operator may have sent
-/// it to `phalanx up`, and must not be able to stop this node from starting.
+/// Joins a list setting's items with commas. Drops any peer or relay address that could not be parsed back from the joined list, for
+/// example because it contains a comma. Another operator may have sent that address to `phalanx up`, and must not be able to stop this node
+/// from starting.
 fn joined(path: &Path, flag: &str, mut items: Vec<String>, warnings: &mut Vec<String>) -> String {
     let is_odd = |character: char| character == ',' || character.is_control() || character.is_whitespace();
     let is_relay = |text: &str| text.parse::<RelaySource>().is_ok();

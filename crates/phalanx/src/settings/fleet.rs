@@ -34,8 +34,8 @@ pub(crate) const OF_ONE_NODE: [&str; 12] = [
 ];
 
 impl Settings {
-    /// Reads the fleet's settings and ports, if the directory is in a fleet. The settings rank below the node's own config file. The ports
-    /// are defaults, so they also rank below the last start.
+    /// Reads the fleet's shared settings and this node's assigned ports, if the directory is in a fleet. The node's own config file takes
+    /// precedence over both. The ports are only defaults, so the values saved in `last-start.toml` also take precedence over the ports.
     pub(super) fn read_fleet(&mut self, directory: &Path) -> anyhow::Result<()> {
         let Some((fleet, name)) = Fleet::around(directory) else { return Ok(()) };
         let path = fleet.settings_file();

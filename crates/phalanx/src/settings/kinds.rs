@@ -178,8 +178,8 @@ const ACCOUNT: Table = &[
     ("0x00000000219ab540356cBB839Cbe05303d7705fa", Refused("checksum")),
 ];
 
-/// The flags that have no test table: plain numbers, free text, and values with a parser of their own. Add a flag here only if it fits none
-/// of the kinds above.
+/// The flags that have no table of test values: plain numbers, free text, and values with a parser of their own. Add a flag here only if it
+/// fits none of the kinds of value that `tables` recognises.
 const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum \
     beacon_nodes blobs block_at_ms build_ms builder_boost_factor clients clusters consensus_protocol count definition_file \
     definition_version dismiss ids \
@@ -260,8 +260,8 @@ fn of_receiver(word: &std::ffi::OsStr) -> String {
     crate::arguments::values::service(&word.to_string_lossy()).expect("the flag has taken it").into()
 }
 
-/// Passes `text` to the flag through each source that it supports. Returns the parsed value or the error for each source, with any
-/// warnings.
+/// Sets the flag to `text` in each way that the flag supports: on the command line, in an environment variable and in a config file.
+/// Returns the parsed value or the error for each way, with any warnings.
 fn outcomes(
     settings: &mut Settings,
     command: &str,

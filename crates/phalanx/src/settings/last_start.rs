@@ -1,8 +1,8 @@
 //! Saves and reuses the settings that the node last started with (`last-start.toml`). Other commands use them to find the node.
 //!
-//! If any source sets a beacon node, the start is treated as fully specified: `up` carries over only the alert flags, and `run` carries
-//! over nothing. Otherwise the last start's settings are reused, except for values that disable a protection. Every dropped setting
-//! produces a warning.
+//! If no beacon node is set by a flag, environment variable or config file, a start reuses the saved settings, except for values that
+//! disable a protection. If a beacon node is set, the new settings are treated as complete: `up` reuses only the alert flags, and `run`
+//! reuses nothing. Every saved setting that is dropped produces a warning.
 
 pub(super) mod migrated_lines;
 mod migration;
@@ -27,7 +27,8 @@ use crate::arguments::protections;
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
 
-/// The flags that `up` carries over even when a start is fully specified, because nobody notices when alerts stop.
+/// The flags that `up` reuses from `last-start.toml` even if the new start sets a beacon node, which normally discards the saved settings.
+/// They are kept because nobody notices when alerts stop.
 const CARRIED_OVER: [&str; 2] = ["notify", "heartbeat"];
 
 /// Flags whose default is a file in the node's directory.
@@ -35,7 +36,8 @@ const BESIDE_LOCK: [(&str, &str); 2] =
     [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
-    /// Reads `last-start.toml` and applies the settings that carry over. Returns true if this command repeats the last start.
+    /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse. Returns
+    /// true if the command reuses the saved settings as a whole. It does so unless it starts the node and a beacon node is set.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
         let last = match LastStart::read(directory, &mut self.warnings) {
             Ok(Some(last)) => last,
@@ -73,7 +75,8 @@ impl Settings {
         Ok(repeats)
     }
 
-    /// Returns true if a command that repeats the last start should reuse this saved setting.
+    /// Returns true if this setting from `last-start.toml` should be reused. Only called for a command that reuses the saved settings as a
+    /// whole.
     fn reuses(&self, name: &str, value: &str, directory: &Path) -> bool {
         let last = &self.last_start;
 
@@ -106,15 +109,15 @@ impl Settings {
         protections::of(run.clone()).contains(&(name.to_owned(), number))
     }
 
-    /// Returns true if the last start was made by `phalanx up`. Early releases did not record the command, so this is also assumed for a
-    /// node that `phalanx up` created and that signed with keystores.
+    /// Returns true if the node was last started by `phalanx up`. Early releases did not record the command. So this also returns true if
+    /// `phalanx up` created the node and the saved settings include `validator-keys-dir`.
     pub(super) fn was_started_by_up(&self) -> bool {
         self.last_start.is_by_up
             || (self.has_keystores_of_up && self.last_start.values.contains_key("validator-keys-dir"))
     }
 
-    /// Warns about each setting of the last start that this start drops. Call it after the defaults are set, because defaults are saved
-    /// too.
+    /// Warns about each setting in `last-start.toml` that no longer applies to the node being started. Call this after the defaults are
+    /// set, because the file contains default values too.
     pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path, repeats: bool) {
         if !self.follows(Rule::StartsNode) {
             return;
@@ -145,7 +148,8 @@ impl Settings {
         self.warnings.extend(warnings);
     }
 
-    /// Returns true if a saved value is no longer in effect, although the operator has not changed it at its source.
+    /// Returns true if a value from `last-start.toml` is no longer in effect, and the operator did not change it deliberately. Changing the
+    /// flag, environment variable or config file that the value came from counts as deliberate.
     fn is_dropped(&self, name: &str, value: &str, directory: &Path) -> bool {
         let Some(flag) = self.flag(name) else { return false };
         let is_replaced = self.given(name).is_some_and(|setting| {
@@ -204,7 +208,8 @@ impl Settings {
         self.path("lock-file").is_some_and(|lock| lock.exists()) && self.taken.iter().any(is_mistyped)
     }
 
-    /// Returns true if `named` is the node's own keystore directory, rather than a copy that was specified only for this command.
+    /// Returns true if `named` is the keystore directory that the node normally uses. Returns false if a flag or environment variable
+    /// points this command at a different directory, such as a copy of the keystores.
     pub(crate) fn is_own_keystores(&self, named: &Path) -> bool {
         const FLAG: &str = "validator-keys-dir";
         if !self
@@ -326,8 +331,8 @@ fn flag_list(names: &BTreeSet<String>) -> String {
     Vec::from_iter(names.iter().map(|name| format!("--{name}"))).join(", ")
 }
 
-/// Returns true if another process would read the same content from this path. With `/dev/stdin`, for example, it would mistake its own
-/// input for the passphrase.
+/// Returns true if another process would read the same content from this path. That is not so for `/dev/stdin`, for example: if it were
+/// saved as the passphrase file, a later process would read its own standard input as the passphrase.
 fn is_lasting_file(path: &Path) -> bool {
     let is_of_process =
         path.starts_with("/proc") || (path.starts_with("/dev") && !path.starts_with("/dev/shm"));

@@ -47,8 +47,11 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     warnings
 }
 
-/// Moves the migrated addresses from `phalanx.toml` back into `last-start.toml`. As in 0.7.0, a plain `up` then reuses them, but an `up`
-/// that sets a beacon node does not, because it may be on another machine. Returns the flags that could not be moved.
+/// Moves the machine-specific addresses that the upgrade from 0.7.0 wrote into `phalanx.toml` back into `last-start.toml`. Returns the
+/// flags that could not be moved.
+///
+/// As in 0.7.0, a plain `up` then reuses the addresses. An `up` that sets a beacon node does not, because the node may have moved to
+/// another machine.
 pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {
     let Some(own) = own else { return Vec::new() };
     let (text, addresses) = without_machine_addresses(own);

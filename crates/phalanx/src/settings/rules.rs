@@ -4,32 +4,39 @@ use super::Settings;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// The command reuses the last start's settings only if no beacon node is set. Otherwise it warns about the settings that it drops.
+    /// The command starts the node, or checks its startup settings. If no beacon node is set, the command reuses the settings in
+    /// `last-start.toml`. If a beacon node is set, the command drops the saved settings and warns about them.
     StartsNode,
-    /// Keystore settings in Charon's variables and files are ignored. Compose files set them for other commands, and they must not make a
-    /// node sign alongside its validator client.
+    /// Keystore settings in Charon's environment variables and config files are ignored. Docker Compose files define these settings for
+    /// other commands. Applying them here would make the node sign alongside its validator client.
     TakesNoKeystoresFromCharon,
     /// For flags that an earlier release ignored, an invalid value is only a warning.
     ExcusesOnceIgnoredFlags,
     /// An unreadable `phalanx.toml` in the node's directory is an error instead of a warning.
     NeedsNodeFile,
-    /// `--data-dir` overrides the default paths of the lock and the identity key, even if those paths were given explicitly.
+    /// `--data-dir` overrides a `lock-file` or `private-key-file` setting whose value is the default path, even if that value was set
+    /// explicitly.
     DropsDefaultPaths,
-    /// `data-dir` applies from any source, even if the default directory also contains a node.
+    /// The command always uses `data-dir`, even if it comes from an environment variable or a config file. Other commands ignore such a
+    /// value if the default data directory contains a node.
     AlwaysTakesDataDir,
-    /// `--data-dir` must exist, because the command can run without a lock and would otherwise report on another node.
+    /// The directory given with `--data-dir` must exist. The command can run without a cluster lock, so with a wrong path it would not
+    /// fail, and could report on a different node.
     NeedsNamedDirectory,
     /// The command fails if `data-dir` from a variable or a file points to one node while the default directory contains another.
     RefusesTwoNodes,
     /// A cluster file given as an argument may belong to any cluster and network, so the node's settings are not applied to it.
     TakesAnyClusterFile,
-    /// The directory need not contain a node yet. By default, the node listens on the standard P2P port and signs with its own keystores.
+    /// The command sets up a node, so the data directory need not contain one yet. It also gets two defaults: the node listens on the
+    /// standard P2P port, and signs with its own keystores.
     SetsUpNode,
-    /// The command checks the node with the defaults of `phalanx up`, unless there is evidence that the node is run differently.
+    /// The command assumes that the node is run with `phalanx up`, and uses the defaults of `up`. It does not do so if it reuses saved
+    /// settings, if the node's files are named explicitly, or if the directory is Charon's.
     AssumesSetUp,
-    /// The command checks the node with the defaults of `phalanx up` if the node was last started by `phalanx up`.
+    /// If the node was last started by `phalanx up`, the command uses the same default settings as `up`.
     FollowsLastStart,
-    /// The command accepts and ignores flags of Charon's `create dkg`, rather than those of Charon's `run`.
+    /// The command accepts and ignores the Charon flags in `IGNORED_BY_DKG`, which belong to Charon's `create dkg`. Commands that run a
+    /// node ignore a different list, which belongs to Charon's `run`.
     IgnoresCeremonyFlags,
 }
 

@@ -93,8 +93,9 @@ impl Settings {
         table.iter().find(|(ignored, _)| *ignored == name).map(|(_, why)| *why)
     }
 
-    /// Reports a setting that the command does not accept. All commands share the config files and variables, so only a node warns about
-    /// other commands' settings: it runs for months while its operator believes that they apply.
+    /// Reports a setting that the command does not accept. All commands share the config files and environment variables, so a setting
+    /// meant for another command is usually ignored silently. Only a node warns about such a setting, because a node could run for months
+    /// while its operator believes that the setting applies.
     pub(super) fn report_unused(&mut self, setting: &Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         let origin = &setting.origin;
@@ -297,7 +298,7 @@ fn is_on_network(lock: &Path, network: &Setting) -> bool {
     actual.is_some_and(|actual| network.value.eq_ignore_ascii_case(&*actual.name))
 }
 
-/// Whether the command or one of its subcommands reads this setting from variables and files.
+/// Returns true if the command or one of its subcommands accepts this setting from a `PHALANX_*` environment variable or a config file.
 fn has_variable(command: &Command, name: &str) -> bool {
     let variable = format!("PHALANX_{}", name.to_uppercase().replace('-', "_"));
     let is_it = |flag: &Arg| flag.get_env().is_some_and(|env| *env == *variable || is_named(flag, name));

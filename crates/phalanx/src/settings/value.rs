@@ -21,7 +21,8 @@ use crate::arguments::values::{
 };
 use crate::errors::wrong_usage;
 
-/// Flags that the first release of `phalanx run` ignored, with any value or none.
+/// Flags that the first release of `phalanx run` accepted but ignored, even with an invalid or missing value. Such a value must not stop a
+/// node from starting.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
 
 /// A node flag that cannot be turned off with an empty value, since that would open the validator API to any client.
@@ -34,11 +35,12 @@ const EXECUTION_NODE: &str = "execution-client-rpc-endpoint";
 /// Flags whose command-line value is used verbatim, even if it is empty.
 const TEXTS: [&str; 6] = ["graffiti", "nickname", "name", "network", "accept-terms", CLIENTS];
 
-/// A list flag whose items are matched to beacon nodes by position, so empty items are significant.
+/// The name of the flag that lists the clients behind each beacon node. Its items are matched to beacon nodes by position, so empty items
+/// are significant.
 const CLIENTS: &str = "beacon-node-clients";
 
-/// The plausible non-zero range of some numeric flags (durations in milliseconds), and the hint to show otherwise. A value outside the
-/// range is most likely in the wrong unit.
+/// Sanity ranges for some numeric flags. Each tuple holds the flag's name, its plausible range, and a hint to show for a non-zero value
+/// outside that range. Such a value is most likely in the wrong unit. Durations are in milliseconds.
 const USUAL: [(&str, RangeInclusive<u64>, &str); 7] = [
     ("builder-min-bid", 1_000..=10_000_000_000, "the unit is Gwei (0.01 ETH is 10000000)"),
     (

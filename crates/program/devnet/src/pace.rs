@@ -11,7 +11,8 @@ const PROBE_TIME: Duration = Duration::from_millis(600);
 /// `PROBE_TIME`.
 const MOST_SIGNATURES: u32 = 1_000;
 
-/// The maximum number of times that a test repeats the benchmark.
+/// The maximum number of benchmark runs in `Pace::measure_beside_tests`. It takes the best of several runs, because tests that run in
+/// parallel cause bursts of load.
 const PROBES_BESIDE_TESTS: u32 = 8;
 
 /// The maximum factor by which a time limit is scaled up from the reference machine.
@@ -25,8 +26,8 @@ const MOST_THREADS: usize = 4;
 
 /// The slot duration that four unoptimised nodes with 32 validators can keep up with on the reference machine.
 ///
-/// Sync contributions determine it, since all their work falls in the last third of a slot. That third is 1.5 times what they need, because
-/// a shared machine may be slower during the run than during the benchmark.
+/// Sync contributions are the bottleneck, since all their work falls in the last third of a slot. This duration gives them 1.5 times the
+/// time that they need, because a shared machine may be slower during the run than during the benchmark.
 const UNOPTIMISED_SLOT_MS: f64 = 8_000.0;
 
 /// The slot duration that four optimised nodes with 32 validators can keep up with on the reference machine.
@@ -56,8 +57,8 @@ impl Pace {
         Pace::at_rate(measure_rate(), usual_ms * work, least_slot_ms)
     }
 
-    /// Picks a slot duration of at least `reference_ms` for a test cluster that needs `reference_ms` on one of the reference machine's two
-    /// CPUs.
+    /// Benchmarks this machine, and picks a slot duration for a test cluster. `reference_ms` is the slot duration that the cluster needs on
+    /// the reference machine when using one of its two CPUs. The result is never shorter than `reference_ms`.
     ///
     /// Other tests cause short bursts of load, so the best of several benchmarks is used.
     pub fn measure_beside_tests(reference_ms: u64) -> Pace {

@@ -112,7 +112,7 @@ struct Run {
     timing: Timing,
     /// The nodes that were running in each slot that has not been tallied yet.
     running: BTreeMap<Slot, Vec<usize>>,
-    /// An address that a program connected to directly, bypassing the simulated network links.
+    /// An address that one of the devnet's nodes connected to directly, bypassing the simulated network links.
     bypassed: Option<SocketAddr>,
     signing: Signing,
     unsigned_data: Arc<UnsignedDataLog>,
@@ -316,8 +316,9 @@ impl Run {
         self.access.lines.as_ref().map(Lines::sent).unwrap_or_default()
     }
 
-    /// Measures how much the machine delayed a slot. If the devnet itself wakes up late, the whole machine is slow. If it never slept, a
-    /// slow beacon node may have held it up instead.
+    /// Measures how much an overloaded machine delayed a slot. If the devnet's main loop slept and woke up after `due_ns`, the whole
+    /// machine is slow. If `has_slept` is false, the lateness is not counted as overload, because a slow beacon node may have held up the
+    /// loop.
     fn measure_delay(
         &mut self,
         slot: Slot,

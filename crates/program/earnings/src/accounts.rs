@@ -18,7 +18,8 @@ use super::figures::{PaidDuty, Proposal, Totals};
 use super::journal::{Seen, SeenDuty, ShortKey};
 use super::shared_losses::{SOURCE_SLOTS, own_loss};
 
-/// The maximum number of distinct losses kept per epoch, for each kind of duty. This bounds the size of the history in a bad year.
+/// The maximum number of `Loss` records kept per epoch, for each kind of duty. A record groups the duties that lost rewards for the same
+/// reason. The limit bounds the size of the earnings database even if duties fail all year.
 const KEPT_LOSSES: [(PaidDuty, usize); 2] = [(PaidDuty::Attestation, 5), (PaidDuty::SyncMessage, 2)];
 
 /// The largest plausible payload value in Gwei (100,000 ETH). Larger reported values are ignored.
@@ -204,7 +205,8 @@ struct Entry<'a> {
     validator: &'a Validator,
     slot: Slot,
     seen: Option<&'a SeenDuty>,
-    /// The reason code to use for a loss if the chain is the only evidence.
+    /// The reason code to record if the duty lost rewards and this node's own observations do not explain why. It describes what the chain
+    /// shows, such as late inclusion.
     symptom: &'static str,
     totals: Totals,
 }
@@ -420,8 +422,8 @@ impl Rates<'_> {
         }
     }
 
-    /// Returns the reward that the validator could have earned. A component that it did earn keeps its paid amount, even if the balance has
-    /// changed since.
+    /// Returns the attestation reward that the validator could have earned. For each component (head, target or source) that the validator
+    /// did earn, the amount in `paid` is used, even if the validator's balance has changed since.
     fn ideal(&self, paid: &AttestationReward, balance: u64) -> AttestationReward {
         let part = |of: fn(&AttestationReward) -> i64, penalty: i64| match (
             self.listed.get(&balance),

@@ -28,7 +28,8 @@ pub enum FeeOutcome {
     Underpaid,
     /// The fees went to another address, and the chain shows that the fee recipient received nothing.
     Diverted,
-    /// The block has no payload on the chain, or an empty one although there were fees to earn.
+    /// The block earned no fees because of its execution payload. Either the payload is not on the chain, or it is empty although there
+    /// were fees to earn.
     Missing,
     /// The outcome cannot be determined from the chain, or no beacon node returned the data.
     #[default]
@@ -74,9 +75,10 @@ pub struct Fee {
 pub enum BidPayload<'a> {
     /// The next block does not build on the payload.
     Dropped,
-    /// The next block builds on the payload, but the node has not seen its contents.
+    /// The next block builds on the payload, but this Phalanx node has not obtained the payload's contents.
     Adopted,
-    /// The next block builds on this payload. Includes the execution client's data about it, if a client is configured.
+    /// The next block builds on the payload, and the payload's contents are known. The second field holds the execution client's data about
+    /// the payload, if a client is configured.
     Shown(&'a Payload, Option<&'a Execution>),
 }
 
@@ -134,8 +136,8 @@ impl Fee {
 
     /// Checks the fees of a Gloas block. `signer` is the builder on the cluster's list whose key signed the bid.
     ///
-    /// A builder owes the full amount that it promised, even beyond what the cluster trusts. The trust limit only caps a promise's value
-    /// when bids are compared.
+    /// A bid may promise a payment inside the payload. When bids are compared, such a promise counts only up to the builder's
+    /// `trusted_gwei` limit. This check ignores that limit: the builder owes the full amount that it promised.
     #[must_use]
     pub fn of_bid(
         self,
@@ -207,7 +209,8 @@ impl Fee {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.promised_gwei)
     }
 
-    /// Returns true if the builder paid less than even the part of its promise that the cluster trusted.
+    /// Returns true if the builder paid less than `trusted_gwei`. That is the part of the builder's promised payment that the cluster
+    /// counts when it compares bids.
     pub fn is_trust_broken(&self) -> bool {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.trusted_gwei)
     }
@@ -226,8 +229,8 @@ impl Fee {
         Fee { outcome, paid_gwei: Some(paid_gwei), evidence, ..self }
     }
 
-    /// Removes unsupported claims from a stored check: the leader of an unknown outcome, and any `diverted` outcome that release 0.3.0
-    /// stored without evidence.
+    /// Removes claims that have no evidence from a `Fee` that was read from the database. A `diverted` outcome that release 0.3.0 stored
+    /// without evidence becomes unknown. If the outcome is unknown, `leader` (the operator who chose the block) is cleared.
     #[must_use]
     pub fn without_guesses(self) -> Fee {
         match (self.outcome, self.evidence) {

@@ -303,13 +303,13 @@ impl PaidDuty {
 /// A group of duties in one epoch that earned less than was possible, for the same reason and with the same operators missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Loss {
-    /// The slot of the earliest duty in the group, or the epoch's first slot if this node did not observe the duties.
+    /// The slot of the earliest duty that this `Loss` covers, or the epoch's first slot if this node did not observe the duties.
     pub slot: u64,
     /// The start time of `slot`, in Unix seconds.
     pub time: u64,
     /// The kind of duty.
     pub duty: PaidDuty,
-    /// The number of duties in the group.
+    /// The number of duties that this `Loss` covers.
     pub count: u64,
     /// The validator's index, if all the duties belong to one validator.
     pub validator: Option<u64>,
@@ -334,7 +334,7 @@ pub struct Participation {
     pub attestations: i64,
     /// The number of `attestations` for which this operator's partial signature arrived within an epoch of the slot.
     pub signed: i64,
-    /// The number of duties with a loss for which this operator was missing.
+    /// The number of duties that lost rewards while this operator was missing.
     pub missing_in_losses: i64,
 }
 

@@ -121,7 +121,8 @@ pub struct Progress {
     pub stored: BTreeSet<Epoch>,
     /// The stored epochs that are not final yet, each with the root of its last block.
     pub open: BTreeMap<Epoch, Root>,
-    /// The stored epochs that are neither final nor complete, which a retry can replace.
+    /// The stored epochs that are not finalized yet, and for which some rewards or missed blocks are still unknown. A retry can replace
+    /// their data.
     pub incomplete: BTreeSet<Epoch>,
 }
 
@@ -267,7 +268,8 @@ impl HistoryFile {
         })
     }
 
-    /// Stores an epoch's accounts, replacing any earlier data for it. An epoch that is already final is left unchanged.
+    /// Stores the cluster's earnings, proposals and losses for one epoch, replacing any earlier data for that epoch. An epoch that is
+    /// already final is left unchanged.
     pub fn store(&self, accounts: &Accounts) -> Result<(), FileError> {
         self.write(|file| self.store_in(file, accounts))
     }
@@ -283,8 +285,8 @@ impl HistoryFile {
         })
     }
 
-    /// Stores the steps of a block proposal. Steps stored by an earlier process are replaced only if this process also took part in the
-    /// proposal, or if they contain no information yet.
+    /// Stores the timeline of a block proposal. If an earlier process has stored a timeline for the same slot, that timeline is replaced
+    /// only if it is still empty, or if this process also took part in the proposal.
     pub fn store_steps(&self, steps: &BlockSteps) -> Result<(), FileError> {
         const QUERY: &str = "INSERT INTO block_steps VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET steps = excluded.steps
             WHERE ? OR coalesce(steps ->> 'requested_ms', steps ->> 'decided_ms', steps ->> 'reason') IS NULL";
@@ -412,7 +414,8 @@ impl HistoryFile {
         self.operators.iter().map(|key| id.query_row([key], |row| row.get(0))).collect()
     }
 
-    /// Removes an epoch, unless it is final.
+    /// Deletes an epoch's rows from the database, and subtracts the epoch from its day's totals. Does nothing if the epoch is stored as
+    /// finalized.
     fn remove(&self, file: &Connection, epoch: Epoch) -> Result<(), FileError> {
         let mut added = file.prepare_cached("SELECT added FROM open_epochs WHERE epoch = ?")?;
         let Some(added) = added.query_row([signed(epoch.0)], |row| row.get::<_, String>(0)).optional()?

@@ -79,7 +79,8 @@ impl Block {
     }
 }
 
-/// Returns totals with `gwei` in each field that this proposal's execution reward counts towards.
+/// Returns a `Totals` that books `gwei` as this proposal's execution reward. The amount counts as either estimated or reported. A reported
+/// amount that was verified also counts as verified fees. All other fields are zero.
 fn fees_of(proposal: &Proposal, gwei: i64) -> Totals {
     if proposal.is_execution_estimated {
         return Totals { execution_estimated_gwei: gwei, ..Totals::default() };

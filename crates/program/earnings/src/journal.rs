@@ -30,7 +30,7 @@ pub struct Seen {
     pub(super) duties: BTreeMap<Duty, Arc<SeenDuty>>,
     /// The cluster's proposers, for the epochs whose duties a beacon node has reported.
     pub(super) proposers: BTreeMap<Epoch, BTreeMap<Slot, ValidatorIndex>>,
-    /// The slots without a block, in the epochs whose payments are known.
+    /// The slots without a block, in the recent epochs for which the rewards collector has fetched the chain's data.
     pub(super) empty_slots: BTreeSet<Slot>,
 }
 
@@ -38,7 +38,8 @@ pub struct Seen {
 pub(super) struct SeenDuty {
     /// This node and the peers that were connected when the duty began.
     pub(super) present: Option<BTreeSet<PeerIndex>>,
-    /// The validators whose duty has ended, once per assignment. A large cluster has a hundred thousand of these, so this is a plain list.
+    /// The validators whose duty has ended. A validator appears once per signature that the duty requires of it, such as once per
+    /// subcommittee for sync contributions. A large cluster has a hundred thousand of these entries, so this is a plain list.
     pub(super) ended: Vec<ShortKey>,
     /// The reason for each validator that missed the duty.
     pub(super) missed: BTreeMap<GroupKey, Miss>,
@@ -51,7 +52,8 @@ pub(super) struct SeenDuty {
     pub(crate) author: Option<PeerIndex>,
 }
 
-/// A 64-bit hash of a validator's key, which takes a sixth of the memory. A collision could give a loss the other validator's cause.
+/// A 64-bit hash of a validator's public key, which takes a sixth of the key's memory. If two validators' hashes collide, one validator's
+/// lost reward could be attributed to the wrong cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ShortKey(u64);
 
@@ -76,8 +78,8 @@ pub struct Signatures {
 }
 
 impl Signatures {
-    /// Adds a closed duty's attestations, counting only those that a quorum signed. For the others, even a healthy operator may have had
-    /// nothing to sign.
+    /// Adds the attestations of a finished duty to each operator's participation count. Only attestations that a quorum signed are counted.
+    /// If an attestation had no quorum, even a healthy operator may have had nothing to sign.
     fn count(&mut self, tally: &Tally, spec: &Spec) {
         if tally.partials.is_empty() {
             return;
@@ -177,7 +179,8 @@ impl Journal {
         self.connected.lock().clone_from(connected);
     }
 
-    /// Returns a snapshot of this node's observations of the duties that the chain pays for in this epoch.
+    /// Returns a snapshot of what this node observed about the duties of `epoch` and of the epoch before. The earlier epoch is included
+    /// because attestation rewards are paid one epoch later.
     pub fn seen(&self, epoch: Epoch, spec: &Spec) -> Seen {
         let slots = spec.first_slot(Epoch(epoch.0.saturating_sub(1)))..spec.first_slot(Epoch(epoch.0 + 1));
         let seen = self.seen.lock();
@@ -189,10 +192,12 @@ impl Journal {
         }
     }
 
-    /// Returns the operator who chose the cluster's block for this slot, and what this node's own block would have paid in Gwei. If the
-    /// node had several blocks, the lowest value is used, so that one beacon node cannot make a leader look dishonest.
+    /// Returns two facts about the cluster's proposal in this slot. The first is the operator who chose the block. The second is what this
+    /// node's own candidate block would have paid, in Gwei. If the node had several candidates, the lowest value is used, so that one
+    /// beacon node cannot make a leader look dishonest.
     ///
-    /// A beacon node may report a builder's promised payment at face value, so `worth_gwei` supplies the value of such a bid.
+    /// `worth_gwei` computes the value of a bid in which a builder promises a payment. The beacon node's value is not used for such a bid,
+    /// because it may count the promise in full.
     pub fn proposal(
         &self,
         slot: Slot,

@@ -239,8 +239,8 @@ impl Reader {
         self.steps("ORDER BY slot DESC LIMIT ?", i64::try_from(most).unwrap_or(i64::MAX))
     }
 
-    /// Returns the proposal steps of all missed blocks, newest first. Until a block's epoch is in the history, the node's own observation
-    /// decides whether it was missed.
+    /// Returns the proposal timelines of all missed blocks, newest first. The chain's data decides whether a block was missed. If that data
+    /// is not stored for the block's epoch yet, what this node saw during the proposal decides instead.
     pub fn steps_of_lost_blocks(&self) -> Rows<BlockSteps> {
         let booked = self.blocks(&self.due, i64::MAX)?;
         let is_missed: BTreeMap<u64, bool> =

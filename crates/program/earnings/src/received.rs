@@ -15,14 +15,14 @@ const WEI_PER_GWEI: u128 = 1_000_000_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeEvidence {
-    /// The fee recipient's balance rose by the amount in this block, excluding withdrawals.
+    /// The evidence is the fee recipient's balance: its increase in this block, excluding withdrawals, shows the amount paid.
     Balance,
     /// The receipt of the block's last transaction shows whether the payment succeeded.
     Receipt,
-    /// The block's transactions transfer at most the amount to the fee recipient, if they succeeded. Releases up to 0.4.0 counted such a
-    /// transfer as a payment.
+    /// The evidence is the block's transfers to the fee recipient. They may have failed, so their value is only an upper bound on the
+    /// amount paid. Releases up to 0.4.0 counted such a transfer as a payment.
     Transfer,
-    /// The beacon chain pays the amount out of the builder's stake.
+    /// The evidence is the builder's bid: the beacon chain itself pays the bid's value out of the builder's stake.
     Bid,
     /// The block has no transactions.
     EmptyPayload,
@@ -38,7 +38,7 @@ pub enum FeeEvidence {
 pub enum UnknownReason {
     /// No beacon node returned the block, or the next one.
     BlockNotShown,
-    /// The chain adopted the payload, but no beacon node returned it.
+    /// The next block builds on the execution payload, but no beacon node returned that payload.
     PayloadNotShown,
     /// The chain continued without the payload, and may or may not pay the bid from the builder's stake.
     PayloadNotAdopted,
@@ -89,12 +89,12 @@ pub(crate) struct Received {
     pub(crate) payment: Bound,
     /// The priority fees, if the payload's fee recipient is the cluster's and the balance change confirms them.
     pub(crate) priority_fees: Option<Bound>,
-    /// The balance increase that neither a withdrawal nor an earlier transfer explains. `None` if it is unknown, or if the builder's
-    /// payment failed.
+    /// The increase in the fee recipient's balance, minus withdrawals and minus transfers before the payload's last transaction. Builders
+    /// pay the proposer in that last transaction. `None` if the increase is unknown, or if the builder's payment failed.
     unexplained: Option<Bound>,
     /// An upper bound on what the fee recipient received from all sources.
     pub(crate) most: Option<Bound>,
-    /// Why the bounds are not tighter. Reported if the outcome is unknown.
+    /// Why the amount that the fee recipient received cannot be determined more precisely. Reported if the fee check's outcome is unknown.
     pub(crate) reason: UnknownReason,
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct Received {
 #[derive(Clone, Copy)]
 struct Gain {
     wei: u128,
-    /// Whether a recipient spent something, in which case it may have received more than the gain.
+    /// Whether a fee recipient spent something in the block, in which case it may have received more than `wei`.
     has_spent: bool,
 }
 
@@ -179,7 +179,9 @@ impl LastTransaction {
         self.has_succeeded == Some(false)
     }
 
-    /// Returns the amount that the transaction provably paid. Up to `most_fees` of the unexplained gain may be priority fees.
+    /// Returns the amount that the transaction provably paid to the fee recipient. `gain` is the recipient's balance increase.
+    /// `unexplained` is the part of that increase that earlier transactions do not account for. Up to `most_fees` of `unexplained` may be
+    /// priority fees.
     fn payment(&self, gain: Option<Gain>, unexplained: Option<u128>, most_fees: u128) -> Bound {
         if self.has_failed() {
             return Bound::default();
@@ -300,8 +302,9 @@ impl Received {
     }
 }
 
-/// Returns an upper bound on the amount received, based on the balance change. Transfers that the balance does not reflect may have been
-/// forwarded, so they are added.
+/// Returns an upper bound on what the fee recipient received, based on its balance increase `gain`. `transferred` is the value of the
+/// block's transfers to the recipient. If the balance rose by less than that, the recipient may have passed the money on, so `transferred`
+/// is added to the bound.
 fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     if gain.has_spent {
         return None;

@@ -68,7 +68,7 @@ impl From<Cell> for Value {
     }
 }
 
-/// Writes the rows of the history at `path` to `output`, one JSON line each.
+/// Writes all rows of the earnings database at `path` to `output`, one JSON line each.
 ///
 /// # Errors
 /// The file cannot be read, or the output cannot be written.

@@ -12,8 +12,9 @@ pub(crate) const SOURCE_SLOTS: u64 = 5;
 /// Returns the Gwei that an attestation lost, excluding network-wide losses. `empty_slots` is the number of empty slots directly after the
 /// attestation's slot.
 ///
-/// An ideal reward is the full amount times the share of the network that earned it, whereas a penalty is the full amount. The head has no
-/// penalty, but has the same weight as the source.
+/// A loss is network-wide if too few validators earned that reward component. Their fraction is the ideal reward divided by the penalty,
+/// because the reward scales with participation and the penalty does not. A missed head vote has no penalty, so the source's amount is
+/// used, which has the same weight.
 pub(crate) fn own_loss(paid: &AttestationReward, ideal: &AttestationReward, empty_slots: u64) -> i64 {
     let mut lost = 0;
     if is_usual(ideal.target, paid.target.saturating_abs()) {

@@ -63,8 +63,11 @@ impl<'a> Transaction<'a> {
         self.gas_limit.saturating_mul(self.tip)
     }
 
-    /// Returns the Wei that the transaction pays to `recipients` if it succeeds in a block with this timestamp. `None` if it goes to
-    /// another address, whose code could pay anybody, or if it calls the forwarder with unusual input.
+    /// Returns the Wei that the transaction pays to `recipients` if it succeeds in a block with this timestamp. The payment may be direct,
+    /// or go through `FORWARDER`, the contract through which builders pay proposers.
+    ///
+    /// Returns `None` if the transaction goes to another address, whose code could pay anybody, or if it calls `FORWARDER` with unusual
+    /// input.
     pub(crate) fn offers(&self, recipients: &[Address], timestamp: u64) -> Option<u128> {
         let to = self.to?;
         if recipients.contains(&to) {
@@ -82,7 +85,8 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Returns true if the transaction calls the builders' forwarding contract.
+    /// Returns true if the transaction calls `FORWARDER`. Builders pay proposers through that contract, which passes the value on to the
+    /// recipient named in the input.
     pub(crate) fn is_forwarded(&self) -> bool {
         self.to == Some(FORWARDER)
     }

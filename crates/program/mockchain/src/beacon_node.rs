@@ -53,7 +53,8 @@ impl BeaconNode {
         self.block_at_ms == 0 && self.head_spread_ms == 0 && self.behaviour.later_ms == 0
     }
 
-    /// Returns the committee's `members`, with an invalid index in place of each member whose messages this beacon node has missed.
+    /// Simulates a beacon node that has missed some of a committee's messages. Returns a copy of `members` in which each missed member is
+    /// replaced by an invalid index. Aggregates then leave those members out, while the other members keep their positions.
     pub(crate) fn received_members(&self, members: &[ValidatorIndex]) -> Vec<ValidatorIndex> {
         let percent = usize::from(self.behaviour.fullness_percent.unwrap_or(100));
         let mut received = members.to_vec();

@@ -1,7 +1,7 @@
 //! The embedded chain's builders from Gloas on, and how a beacon node chooses among their bids.
 //!
-//! One builder bids on the chain's p2p network. The others bid only when a proposer requests it directly. Like a sidecar, a beacon node
-//! identifies them by the data that the proposer has signed. It never connects to their URLs.
+//! One builder bids on the chain's p2p network. The others bid only if the proposer lists them in its block request. The mock beacon node
+//! never connects to their URLs. Like a sidecar, it identifies each builder by the signed authentication data in that builder's entry.
 
 use bls::SecretKey;
 use eth::{BuilderConfig, BuilderEntry, PublicKeyBytes, Slot};
@@ -24,7 +24,7 @@ pub enum Builder {
     Promising = 2,
     /// A builder that pays nothing from its stake, and promises 1,000 ETH.
     Boastful = 3,
-    /// A rehearsal relay that pays the proposer from its stake.
+    /// A mock MEV relay for `phalanx rehearsal`. It acts as a builder whose bid is paid to the proposer from the builder's stake.
     StakedRelay = 4,
     /// A rehearsal relay that pays the promised amount inside the payload.
     HonestRelay = 5,

@@ -39,7 +39,8 @@ pub(crate) enum Habit {
     DemandsCommittee,
     /// The client responds to no other request while it computes rewards.
     ComputesRewardsAlone,
-    /// The client replays blocks to compute rewards that need a finalized state, which blocks its other work.
+    /// If a reward request needs a finalized state, the client rebuilds that state by replaying blocks. Its other work stalls in the
+    /// meantime.
     ReplaysOldStates,
     /// The client rejects reward requests that need a finalized state.
     ForgetsOldStates,

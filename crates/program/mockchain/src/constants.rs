@@ -29,7 +29,7 @@ pub(crate) const PAYLOAD_KIB_AT_MOST: usize = 2048;
 pub(crate) const REGISTRATION_AHEAD_SECONDS: u64 = 10;
 /// `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`, in every preset.
 pub(crate) const WITHDRAWABILITY_DELAY_EPOCHS: u64 = 256;
-/// Epochs for which a fee recipient stays valid after the one in which a client sent it.
+/// How many epochs a fee recipient stays valid, not counting the epoch in which the validator client sent it.
 pub(crate) const PREPARED_EPOCHS: u64 = 2;
 
 /// The number of blocks kept in memory. The oldest are dropped first.

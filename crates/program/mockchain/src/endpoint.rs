@@ -32,11 +32,12 @@ struct Inner {
     slot_ns: i64,
     faults: watch::Sender<Vec<(Fault, Range<Slot>)>>,
     requests: Mutex<BTreeMap<String, u64>>,
-    /// For each route, the latest slot in which its first request was rejected.
+    /// For each route, the latest slot in which a request was rejected. This implements the fault that rejects each route's first request
+    /// in every slot.
     refused: Mutex<BTreeMap<String, Slot>>,
     /// The routes whose one transient fault has already occurred.
     faulted_routes: Mutex<BTreeSet<String>>,
-    /// The latest slot whose block was requested too early.
+    /// The latest slot for which a block was requested before the slot began. Some simulated clients then build no block for that slot.
     spoiled: Mutex<Option<Slot>>,
     /// The time until which the beacon node is too busy to respond, in nanoseconds since genesis.
     busy_until_ns: AtomicI64,
@@ -106,7 +107,8 @@ impl Endpoint {
             != Some(slot)
     }
 
-    /// Uses up the route's one transient fault. Returns false if it was already used.
+    /// Returns true the first time it is called for `route`, and false afterwards. This limits a simulated transient fault to one request
+    /// per route.
     pub(crate) fn take_transient_fault(&self, route: &str) -> bool {
         self.0
             .faulted_routes
@@ -115,7 +117,8 @@ impl Endpoint {
             .insert(route.to_owned())
     }
 
-    /// Whether this block request, or an earlier one for the same slot, came too early.
+    /// Returns true if this block request, or an earlier one for the same slot, arrived before the slot began, allowing for clock
+    /// disparity. This simulates a client that builds no block for a slot after one premature request.
     pub(crate) fn is_spoiled(&self, slot: Slot) -> bool {
         let mut spoiled = self.0.spoiled.lock().expect("nothing panics while it holds the slot");
         let begins_ns = i64::try_from(slot.0).unwrap_or(i64::MAX).saturating_mul(self.0.slot_ns);

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::{Root, Slot};
 use sha2::{Digest, Sha256};
 
-/// Fingerprints of messages by slot.
+/// Hashes of the messages that the chain has accepted, by slot. They are used to recognise duplicates, since every node of a cluster
+/// submits the same messages.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     fingerprints: BTreeMap<Slot, BTreeSet<Root>>,

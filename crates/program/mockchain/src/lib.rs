@@ -210,8 +210,8 @@ impl Chain {
         self.shared.state().verdict(self.now_ns())
     }
 
-    /// Brings Gloas forward to the first epoch for which running nodes can prepare, and returns the fork's epoch. From then on the
-    /// deposited validators propose every second block, so that a rehearsal soon exercises each relay.
+    /// Moves the Gloas fork to the first epoch for which running nodes can prepare, and returns that epoch. From then on, the validators
+    /// deposited after genesis propose every second block. So a rehearsal soon gets to use each of its mock MEV relays.
     pub fn hasten_gloas(&self) -> Epoch {
         self.shared.state().hasten_gloas(self.now_ns())
     }

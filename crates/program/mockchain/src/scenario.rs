@@ -35,7 +35,7 @@ pub struct Scenario {
     pub hides_sync_duties: bool,
     /// Overrides the preset's number of slots per epoch.
     pub slots_per_epoch: Option<u64>,
-    /// A fork after genesis.
+    /// A network upgrade that is scheduled for an epoch after genesis, if any.
     pub fork: Option<LaterFork>,
     /// Whether the chain is a rehearsal, as configured by [`ChainConfig::rehearsal`](crate::ChainConfig::rehearsal).
     pub is_rehearsal: bool,

@@ -99,7 +99,7 @@ impl Schedule {
         self.active(epoch).at(word)
     }
 
-    /// Excludes all validators that are added later from the draws for proposers and sync committees.
+    /// Restricts the selection of proposers and sync committee members to the validators that exist at the time of this call.
     pub(crate) fn draw_only_present_validators(&mut self) {
         self.drawn = Some(self.validators);
     }
@@ -108,7 +108,8 @@ impl Schedule {
         self.given_blocks.insert(slot, validator);
     }
 
-    /// Gives every second block from an epoch on to the validators that came after genesis. The duties of that epoch must not be known yet.
+    /// Starting at `epoch`, assigns every second block proposal to the validators that were deposited after genesis. The duties of `epoch`
+    /// must not be known yet.
     pub(crate) fn favour_deposited_from(&mut self, epoch: Epoch) {
         self.deposited_favoured_from = Some(epoch);
     }

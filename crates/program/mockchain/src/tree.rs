@@ -32,7 +32,7 @@ pub(crate) struct Block {
     pub(crate) head_votes: Vec<ValidatorIndex>,
     /// The sync committee positions whose signatures this block included.
     pub(crate) sync_positions: Vec<usize>,
-    /// The payload committee positions whose payload attestations for the parent this block included.
+    /// The payload committee positions whose attestations are included in this block. They attest to the parent block's payload.
     pub(crate) payload_positions: Vec<usize>,
     /// The justified and finalized checkpoints as of this block's epoch.
     pub(crate) finality: Finality,

@@ -86,7 +86,7 @@ pub struct Miss {
 /// A fee recipient, with a summary of the blocks that paid it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeeRecipient {
-    /// The address.
+    /// The execution address that received the fees.
     pub address: Address,
     /// The number of blocks that paid this address.
     pub blocks: u64,

@@ -39,12 +39,14 @@ pub(crate) struct AddressDiscovery {
     pub(crate) status: Arc<Status>,
 }
 
-/// The peers that are reachable through only one, indirect route, each with that route and the time since which this has been so.
+/// Tracks the peers that are reachable only through a single relay, which may be another cluster node. Maps each such peer to that relay,
+/// and to the time when it became the only route.
 #[derive(Default)]
 struct SoleWays(BTreeMap<PeerIndex, (Way, Instant)>);
 
 impl SoleWays {
-    /// Updates the routes from `snapshot`. Returns the peers that have had the same single indirect route for at least `SETTLING`.
+    /// Updates the peers' routes from `snapshot`. Returns the peers that have been reachable only through one and the same relay for at
+    /// least `SETTLING`, each with that relay.
     fn look(&mut self, snapshot: &AddressSnapshot, now: Instant) -> BTreeMap<usize, Way> {
         let sole = snapshot.peers.iter().filter_map(|(peer, known)| {
             let way = known.ways.first().filter(|way| known.ways.len() == 1 && **way != Way::Direct)?;

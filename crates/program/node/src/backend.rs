@@ -118,7 +118,8 @@ impl EngineBackend {
         }
     }
 
-    /// Submits the items, except those of validators that are not allowed.
+    /// Submits the items to the engine. An item is rejected instead if its validator is slashed, or if this node signs for that validator
+    /// itself.
     async fn submit_allowed<T>(
         &self,
         items: Vec<T>,
@@ -152,7 +153,8 @@ impl EngineBackend {
         verdicts.into_iter().map(response).collect()
     }
 
-    /// Fails if the validator is slashed, or if this node signs for it with its own signers.
+    /// Checks that an external validator client may submit messages for this validator. Fails if the validator is slashed, or if the node
+    /// already signs for it with its own keystores or remote signers.
     fn check_validator(&self, validator: ValidatorIndex) -> Result<(), ApiError> {
         if self.progress.is_slashed(validator) {
             let rejection = Rejection::ValidatorSlashed;
@@ -405,8 +407,8 @@ impl Backend for EngineBackend {
     }
 }
 
-/// Returns the items that were not rejected for a wrong signature. An item rejected for any other reason still shows what the validator
-/// client signs.
+/// Filters out the items that were rejected for a wrong signature. Items rejected for other reasons are kept, because they still show which
+/// settings the validator client uses.
 fn without_wrong_signatures<'a, T>(
     items: &'a [T],
     results: &[Result<(), ApiError>],

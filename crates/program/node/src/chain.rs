@@ -108,7 +108,8 @@ pub(crate) struct ChainState {
     new_exits: Notify,
     /// Whether a beacon node has reported that no validator is active.
     pub(crate) is_idle: AtomicBool,
-    /// Whether the node was restored, and newer key shares may exist although the chain is quiet.
+    /// Whether the node was restored from a backup and its key shares might be outdated. An epoch without attestations then does not pass
+    /// the doppelganger check, because nodes with newer shares may just be offline.
     pub(crate) doubts_shares: AtomicBool,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
@@ -127,7 +128,7 @@ pub(crate) struct ChainState {
     submissions: https::retries::Retrier,
     /// The recent Gloas slots whose block this node requested although no proposer preferences had been published.
     pub(crate) without_preferences: Mutex<BTreeSet<Slot>>,
-    /// What the validator client has sent for proposals.
+    /// The proposer settings and Gloas proposer messages received from the validator client, kept to detect misconfiguration.
     pub(crate) client_evidence: Mutex<crate::client_evidence::ClientEvidence>,
     /// Published attestations and sync committee messages that no block has included yet.
     awaited: Mutex<BTreeMap<duty::Duty, inclusion::Awaited>>,
@@ -147,7 +148,8 @@ impl ChainClient {
         ChainClient { deadline: Some(deadline), ..self.clone() }
     }
 
-    /// Lets this clone report the head's payload to the engine while a block is still being built.
+    /// Returns a client with a channel to the engine. The client uses it to report the head block's payload early, while this node's own
+    /// block is still being built.
     pub(crate) fn reporting_to(self, inputs: mpsc::Sender<Input>) -> ChainClient {
         ChainClient { early_inputs: Some(inputs), ..self }
     }

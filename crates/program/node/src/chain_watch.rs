@@ -25,7 +25,8 @@ use crate::status::Status;
 /// How many consecutive polls must report a different fork schedule before the node restarts.
 const CONFIRMATIONS: u32 = 3;
 
-/// How long a starting node waits for the finalized epoch. Other requests count as overdue after the same time.
+/// How long a starting node waits for the beacon nodes to report their finalized epoch. It equals the default time after which a beacon
+/// node request counts as overdue.
 const SETTLING_AT_START: Duration = Duration::from_secs(2);
 
 /// The chain configuration that an endpoint reports.
@@ -38,7 +39,7 @@ pub(crate) struct BeaconNodes {
     /// How many of the client's endpoints are main ones. The fallbacks and spares come after them.
     pub(crate) main: usize,
     pub(crate) file: ChainFile,
-    /// The link to the keeper, which writes `chain.json`.
+    /// The link to the keeper (the process that holds the key shares), which writes `chain.json` for the node.
     pub(crate) keeper: Link,
 }
 
@@ -51,7 +52,8 @@ pub(crate) enum NoChain {
 }
 
 impl BeaconNodes {
-    /// Queries the beacon nodes for their chain configuration once. If that yields a chain, the client follows it from then on.
+    /// Makes one attempt to determine the chain configuration from the beacon nodes. On success, `self.client` uses that configuration from
+    /// then on.
     pub(crate) async fn find_chain(&self, known: Option<&KnownChain>) -> Result<KnownChain, NoChain> {
         // A hung beacon node does not delay the start once a main one confirms the known schedule. Anything else is decided only when
         // all have had their time, as in `watch`, or by the first main one if nothing is known.
@@ -122,9 +124,11 @@ impl BeaconNodes {
         })
     }
 
-    /// Settles the forks that all main beacon nodes have finalized. The client does not use a beacon node whose forks differ, so
-    /// that node reports no finalized epoch. Therefore nothing is settled while the main beacon nodes disagree, or while one of
-    /// them is unreachable and might disagree. Returns the latest epoch that any of them has finalized.
+    /// Marks the forks that all main (non-fallback) beacon nodes have finalized as settled, which means that they can no longer change.
+    /// Returns the latest epoch that any of those beacon nodes has finalized.
+    ///
+    /// Nothing is settled while the main beacon nodes disagree: the client does not use a beacon node whose forks differ, so it gets no
+    /// finalized epoch from it. Nothing is settled either while one of them is unreachable, since it might disagree.
     async fn settle(&self, chain: &mut KnownChain, reported: &[ReportedSpec]) -> Option<Epoch> {
         if reported[..self.main].iter().any(Result::is_err) {
             return None;
@@ -215,8 +219,8 @@ impl BeaconNodes {
         }
     }
 
-    /// Returns which endpoints have a different fork schedule than this node follows, and warns once per change. `dissent` keeps each
-    /// endpoint's last reported difference, because being unreachable does not mean that it now agrees.
+    /// Returns the endpoints whose fork schedule differs from this node's, and logs a warning whenever that changes. `dissent` stores each
+    /// endpoint's last reported difference between calls, so that an endpoint does not count as agreeing just because it is unreachable.
     fn find_dissent(
         &self,
         chain: &KnownChain,
@@ -258,8 +262,8 @@ impl BeaconNodes {
     }
 }
 
-/// Chooses the chain to follow, if the responses determine one. `reported` starts with the responses of the main beacon nodes in `names`,
-/// followed by those of the others.
+/// Chooses the chain to follow, if the responses determine one. `names` lists the main (non-fallback) beacon nodes. `reported` has one
+/// entry per beacon node, with the main ones first.
 fn choose(known: Option<&KnownChain>, names: &[String], reported: &[Option<&Spec>]) -> Option<KnownChain> {
     let main = &reported[..names.len()];
     let first = || Some(KnownChain::new((*main.iter().flatten().next()?).clone(), Epoch(0)));

@@ -203,7 +203,7 @@ impl Changes<'_> {
         Ok(true)
     }
 
-    /// Whether a change is in progress. Its state can then advance merely because time passes.
+    /// Whether a cluster change is in progress. If so, its state can change without any new message, for example when a suggestion expires.
     fn is_active(&self) -> bool {
         let now = unix_now();
         self.ceremony.suggestion().is_some()
@@ -300,7 +300,7 @@ impl Changes<'_> {
         self.store(message)
     }
 
-    /// Puts a change into effect after enough operators have released their signatures.
+    /// Puts a cluster change into effect after enough operators have approved it and sent their partial signatures.
     fn apply_change(&mut self, id: Id) -> Result<(), store::Error> {
         let Some(entry) = self.stored.pool.entry(id) else { return Ok(()) };
         // A list of builders has no signatures to combine, so it takes effect at once.

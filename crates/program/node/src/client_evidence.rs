@@ -43,7 +43,8 @@ pub(crate) struct Comparison {
 #[derive(Debug, Default)]
 struct Signed {
     preferences: Option<Comparison>,
-    /// The `data` field of each builder request that the client has signed.
+    /// The authentication data of each builder request that the validator client has signed. The data identifies the builder, and defaults
+    /// to its host name.
     builders: BTreeSet<Vec<u8>>,
 }
 
@@ -51,7 +52,7 @@ struct Signed {
 /// in the cluster's validators and slots in the next few epochs.
 #[derive(Debug, Default)]
 pub(crate) struct ClientEvidence {
-    /// Whether a client has sent a setting for any validator that it has to sign for.
+    /// Whether the validator client has sent proposer settings, such as a fee recipient, for any of the validators that it must sign for.
     pub(crate) has_sent_settings: bool,
     /// The latest client settings that differ from the cluster's, with the slot in which they arrived.
     differing: BTreeMap<(GroupKey, Source), (Slot, Comparison)>,
@@ -98,9 +99,11 @@ impl ClientEvidence {
         self.proposers.extend(proposers.filter(|(slot, _)| slots.contains(slot)));
     }
 
-    /// Assesses and removes the proposals before `now`. Returns the slot and problems of the latest one for which there is evidence.
+    /// Removes the proposals in slots before `now`, and checks the messages that the validator client sent for them. Returns the slot and
+    /// the problems of the latest proposal that could be checked.
     ///
-    /// A missing message is only a problem if the client `had_to_send` it to this process.
+    /// A missing message is only a problem if the client `had_to_send` it to this process. Otherwise, a proposal is checked only if its
+    /// proposer preferences arrived.
     pub(crate) fn close_proposals(
         &mut self,
         now: Slot,

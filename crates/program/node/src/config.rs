@@ -89,7 +89,8 @@ pub struct Config {
     pub builder_min_bid: u64,
     /// The block graffiti: either one value for all validators, or a comma-separated list with one per validator in lock order.
     pub graffiti: Option<String>,
-    /// The keymanager API into which the node imports any missing keystores, and the new keystores before a key rotation.
+    /// The keymanager API of the validator client or remote signer. The node imports any missing keystores through it. Before a key
+    /// rotation, it also imports the new keystores.
     pub switch_keymanager: Option<SwitchKeyManager>,
     /// An execution node, used to check what blocks have paid. Its version is shown in the metrics.
     pub execution_node: Option<Url>,
@@ -168,7 +169,8 @@ impl Config {
         self.beacon_nodes_by_role().into_iter().flat_map(|(_, urls)| urls).cloned().collect()
     }
 
-    /// Returns each beacon node's role, along with the operator's quorum and two-client requirements.
+    /// Returns each beacon node's role, and the operator's rules for accepting checkpoints: how many beacon nodes must agree, and whether
+    /// two different client implementations must agree.
     pub fn beacon_rules(&self) -> BeaconRules {
         let roles = self.beacon_nodes_by_role().into_iter().flat_map(|(role, urls)| vec![role; urls.len()]);
         BeaconRules {

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
-/// How often the directories' modification times are polled. Together with the readers' half-second tick, this makes a command take effect
-/// within a second.
+/// How often the directories' modification times are polled. The tasks that use this watcher check it every half second, so an operator's
+/// command takes effect within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// One reader's view of the watched directories. Each clone sees each change.

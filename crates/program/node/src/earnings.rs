@@ -64,7 +64,8 @@ pub(crate) struct Collector {
     committee: SyncCommittee,
     /// The latest fully collected epoch, and the index of the beacon node that completed it.
     proven: Option<(Epoch, usize)>,
-    /// A status note that explains why the latest epoch is incomplete.
+    /// A message for the status that explains why an epoch's rewards could not be fully collected. Cleared once the newest epoch is
+    /// complete.
     note: Option<String>,
 }
 

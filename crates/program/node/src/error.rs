@@ -50,9 +50,9 @@ pub enum Error {
     Signer(#[from] custody::Error),
     /// A file of the data directory cannot be used.
     Store(#[from] store::Error),
-    /// An error that the keeper reported to the node, or the node to the keeper.
+    /// An error passed between the node and its keeper (the process that holds the key shares), in either direction.
     Reported(Failure),
-    /// The keeper cannot start the confined process of the node.
+    /// The keeper (the process that holds the key shares) cannot start the node's sandboxed child process.
     Confinement(std::io::Error),
     /// The node must run in the sandbox, but the system does not support it.
     MustBeConfined {

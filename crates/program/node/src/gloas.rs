@@ -1,5 +1,5 @@
-//! Keeps the Gloas readiness in the node's status up to date (docs/operate/gloas.md). The tests that need no running node are in
-//! `setup::gloas`. The tests run concurrently, and never block a duty.
+//! Runs the Gloas readiness checks, and keeps their results in the node's status up to date (docs/operate/gloas.md). The checks run
+//! concurrently, and never block a duty. Those that need no running node are in `setup::gloas`.
 
 mod builders;
 mod client;
@@ -28,7 +28,7 @@ use crate::chain::pace::Pace;
 /// The interval in epochs at which a passed readiness test is repeated, if it queries a beacon node.
 const BEACON_NODE_EPOCHS: u64 = 8;
 
-/// The interval in epochs at which a passed readiness test is repeated, if it does not query a beacon node.
+/// The interval in epochs at which a passed readiness test is repeated, for tests that do not query a beacon node.
 const OTHER_EPOCHS: u64 = 2;
 
 /// Runs the Gloas readiness tests for all components except the remote signers. `history` resolves to the path of the earnings history once
@@ -125,8 +125,8 @@ async fn watch_beacon_node(chain: &ChainClient, position: usize) {
     repeat(chain, GloasTest::BeaconNode(position), signs, test).await;
 }
 
-/// Runs a readiness test whenever it is due, in the quiet part of a slot. `signs` returns what the node knows about the component without
-/// making a request. If that changes, the test is due immediately.
+/// Runs a Gloas readiness test whenever it is due, in the quiet part of a slot. `signs` returns what the node already knows, without making
+/// a request, about the component under test, such as a beacon node or signer. If that value changes, the test is due immediately.
 async fn repeat<S, F>(chain: &ChainClient, test: GloasTest, signs: impl Fn() -> S, run: impl Fn() -> F)
 where
     S: PartialEq,

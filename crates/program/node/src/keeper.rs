@@ -57,7 +57,8 @@ const TOO_RECENT_OR_NO_BACKUP: &str =
 /// start reads that log.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The keeper's state for one run of a node. It owns the key shares and the ledger, and serves the node's requests.
+/// The state of the keeper for one run of a node. The keeper is the privileged side of the sandbox: it owns the key shares and the slashing
+/// protection database, and serves the node's requests.
 pub(crate) struct Keeper {
     config: Config,
     /// Cancelled when the operator stops the node.
@@ -67,7 +68,7 @@ pub(crate) struct Keeper {
     /// `run` waits for the signal, and then calls its `prepared` callback. If another process holds the ledger, startup is about to fail,
     /// so the signal is not sent.
     pub(crate) prepared: CancellationToken,
-    /// How the confined node has ended, according to its own report.
+    /// The exit reason that the sandboxed node process has reported: stopped, restart needed, or failed.
     pub(crate) ended: OnceLock<Ended>,
     member: OnceLock<Member>,
     /// The cluster lock and the keystores. The `Prepare` request stores them here, and the `Open` request takes them out.
@@ -86,8 +87,8 @@ struct Member {
     key: NodeKey,
     lock_hash: Root,
     network: eth::Version,
-    /// The cluster lock. It can take up megabytes, so the reference is weak. An unconfined node runs in this process and holds the strong
-    /// reference. If the node is confined, the keeper rereads the lock file when needed.
+    /// The cluster lock. It can take up megabytes, so the reference is weak. A node without a sandbox runs in this process and holds the
+    /// strong reference. A sandboxed node runs in a child process, so this process then rereads the lock file when needed.
     lock: Weak<Lock>,
     proposer_config: Arc<tokio::sync::Mutex<proposer_config::Writer>>,
 }
@@ -409,8 +410,8 @@ impl Keeper {
 
     /// Deletes the old key shares, provided that they expired more than `KEPT_EPOCHS` ago and a backup holds the current shares.
     ///
-    /// Before requesting the deletion, the node also waits until its peers report their own backups. This function does not check those
-    /// reports, because the keeper cannot verify them.
+    /// The node requests the deletion only after its peers have reported their own backups. This function does not check those reports: it
+    /// runs in the process that holds the key shares, which cannot verify them.
     fn delete_old_shares(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;

@@ -29,7 +29,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(12);
 /// The error from a failed keystore import.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The cluster locks ("present" or "next") whose keystores have failed to import into the keymanager so far.
+/// Tracks which keystores have so far failed to import into the keymanager. Contains "present" for those of the current cluster lock, and
+/// "next" for those of the pending one.
 pub(crate) type FailedImports = tokio::sync::watch::Sender<BTreeSet<&'static str>>;
 
 struct Delivery {
@@ -62,7 +63,8 @@ pub(crate) fn start(
     })))
 }
 
-/// Waits for a next cluster lock. Returns its keystore directory, and this node's public key shares in that lock.
+/// Waits until a cluster change has produced the lock that will replace the current one. Returns the new lock's keystore directory, and
+/// this node's public key shares in that lock.
 async fn next_shares(
     lock_rotation: &LockRotation,
     node: &NodePublicKey,

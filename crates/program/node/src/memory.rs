@@ -45,8 +45,11 @@ pub(crate) async fn release_each_slot(host: net::Host, clock: Clock, spec: Arc<S
     }
 }
 
-/// Returns the keeper's free heap pages to the system once a minute, when the node is confined. Reading the cluster lock at startup leaves
-/// many free pages, as do the ledger's growing records. The keeper's heap is too small for this to delay a signature.
+/// Returns free heap pages to the system once a minute. Runs in the keeper (the parent process that holds the key shares) when the node is
+/// sandboxed.
+///
+/// Reading the cluster lock at startup leaves many free pages, as do the growing slashing protection records. The keeper's heap is too
+/// small for this to delay a signature.
 pub(crate) async fn release_each_minute() -> std::convert::Infallible {
     loop {
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
@@ -54,7 +57,8 @@ pub(crate) async fn release_each_minute() -> std::convert::Infallible {
     }
 }
 
-/// Returns free heap pages to the system. Blocks arrive in small chunks, which leave free pages between long-lived allocations.
+/// Returns free heap pages to the system. Beacon blocks arrive from the network in small buffers, which leave free pages between long-lived
+/// allocations once they are dropped.
 fn return_free_pages() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: it takes the allocator's own locks, and touches only memory that is free.
@@ -70,7 +74,8 @@ mod tests {
 
     use super::*;
 
-    /// Marks the process that measures. In the first one other tests allocate too.
+    /// An environment variable that marks the child process in which the test measures memory use. The original test process is unsuitable,
+    /// because other tests allocate there too.
     const ALONE: &str = "MEASURES_MEMORY";
 
     fn resident_kib() -> usize {

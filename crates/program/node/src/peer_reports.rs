@@ -1,4 +1,5 @@
-//! Stores the latest report from each operator's node, as input to `reconfiguration::lifecycle`.
+//! Stores the state that each operator's node last announced, such as its cluster lock and whether it has a backup. This is input to
+//! `reconfiguration::lifecycle`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -116,7 +116,7 @@ impl OpenFiles {
         self.part(8, wanted as usize) as u32
     }
 
-    /// Returns the maximum number of node connections to a relay, at most `wanted`.
+    /// Returns how many connections a P2P relay can accept within this process's open file limit, at most `wanted`.
     pub(crate) fn relay_connections(self, wanted: u32) -> u32 {
         self.part(3, wanted as usize) as u32
     }

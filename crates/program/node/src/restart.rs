@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 pub enum RestartReason {
     /// The machine was suspended, or its system time was changed.
     Clock,
-    /// A main beacon node now reports a different fork schedule, for example after an upgrade.
+    /// A main (non-fallback) beacon node reports a changed fork schedule, for example after an upgrade.
     Forks,
     /// The cluster has changed, and the node continues with its next lock.
     NextLock,

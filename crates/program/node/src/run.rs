@@ -1,4 +1,5 @@
-//! Runs a node alongside its keeper, either confined in a child process or unconfined in this one.
+//! Runs a node alongside its keeper, which holds the key shares. The keeper always runs in this process. The node runs in a sandboxed child
+//! process, or in this process if it is not sandboxed.
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -18,13 +19,17 @@ use crate::keeper::request::{Ended, Request, Response};
 use crate::start::{check_settings, start_and_run};
 use crate::{Config, Error};
 
-/// How often a confined node polls its keeper's usage metrics, and logs the system calls that the sandbox blocked.
+/// How often a sandboxed node polls the resource usage of its parent process (the keeper), and logs the system calls that the sandbox
+/// blocked.
 const REPORT_INTERVAL: Duration = Duration::from_secs(4);
 
-/// Runs a node until it is stopped. `prepared` is called once the node has read its files and bound its ports, unless another process holds
-/// its ledger. The thread that polls the future must outlive the node.
+/// Runs a node until it is stopped. The thread that polls the future must outlive the node.
 ///
-/// A future is compiled in the crate that polls it, so boxing it keeps the node's code in this crate, which is optimised.
+/// `prepared` is called once the node has read its files and bound its ports. It is not called if another process has locked the slashing
+/// protection database.
+///
+/// The future is boxed so that the node's code is compiled in this crate, which is optimised. An unboxed future would be compiled in the
+/// crate that polls it.
 ///
 /// # Errors
 /// The node cannot start, one of its components has exited, or it has shut down to be restarted ([`Error::RestartNeeded`]).
@@ -85,7 +90,7 @@ async fn run_node(
     }
 }
 
-/// Runs the node in a process that has confined itself, and reports to the keeper how it ended.
+/// Runs the node in a child process that has already entered the sandbox. Reports the exit reason to the parent process (the keeper).
 ///
 /// # Errors
 /// The socket from [`Child::confine`](crate::Child::confine) failed.

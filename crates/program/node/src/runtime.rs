@@ -75,7 +75,7 @@ pub(crate) struct Components {
     pub(crate) restart: RestartRequest,
     /// The built-in validator client, if the node signs with its own keystores or remote signers.
     pub(crate) own_signing: Option<OwnSigning>,
-    /// The validators whose fee recipients had changed before this start.
+    /// The validators whose fee settings at startup differ from those in the cluster lock, each with its current configuration.
     pub(crate) changed_fees: BTreeMap<cluster::GroupKey, duty::ValidatorConfig>,
     /// The queues that pass the peers' builder registrations to the fee recipient task.
     pub(crate) fee_updates: PeerQueues,
@@ -114,7 +114,8 @@ pub(crate) struct Runtime {
     stored_exits: Vec<SignedVoluntaryExit>,
     /// The cluster's agreed priorities as last logged, kept so that only changes are logged.
     common: Option<priorities::Common>,
-    /// A head that the engine has just followed. It may complete a proposal, which is reported to the engine after the current step.
+    /// The head that the engine switched to in the current step. If it is the decided block of a pending proposal, the engine is notified
+    /// after the step that the block was published.
     followed: Option<duty::Head>,
     published: telemetry::event_log::PublishedLog,
 }

@@ -49,8 +49,11 @@ pub(crate) struct OwnSigning {
 }
 
 impl OwnSigning {
-    /// Starts performing the duties of all validators whose key shares the signers hold, while keystores are still being decrypted. On the
-    /// first start with new shares, this includes the slot in which they take effect, since all nodes start in that slot.
+    /// Starts the built-in validator client for all validators whose key shares the signers hold. Does not wait for keystore decryption to
+    /// finish.
+    ///
+    /// On the first start with new shares, `new_shares_begin` is the slot in which they take effect. The client performs that slot's duties
+    /// even if the slot has begun, since all nodes start in it.
     pub(crate) fn start(
         backend: EngineBackend,
         chain: ChainClient,
@@ -184,8 +187,8 @@ impl OwnSigning {
     }
 }
 
-/// Tracks the decryption of the node's keystores, shows its progress, and has the keeper decrypt those of validators with upcoming duties
-/// first. `use_new_shares` is called on each progress report.
+/// Tracks the decryption of the node's keystores, and shows its progress in the status. Requests that the keystores of validators with
+/// upcoming duties be decrypted first. On each progress report, calls `use_new_shares` to start using the key shares decrypted so far.
 async fn follow_decryption(
     shares: Arc<OwnShares>,
     signers: Arc<Signers>,
@@ -233,9 +236,9 @@ impl Drop for OwnSigning {
     }
 }
 
-/// The built-in validator client's view of the ledger, which only reissues the engine's permits and records nothing. So the client cannot
-/// sign anything that the engine has withheld. And if a lagging beacon node reports the wrong attesters, they can still attest in the right
-/// slot.
+/// The built-in validator client's read-only view of the slashing protection database. It only permits signing messages that the engine has
+/// already recorded there, so the client cannot sign anything that the engine has withheld. The client's requests record nothing, so if a
+/// lagging beacon node reports the wrong attesters for a slot, those validators can still attest in their correct slot.
 #[derive(Debug)]
 struct ClientPermits {
     ledger: CustodyHandle,

@@ -46,7 +46,8 @@ const BEACON_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The interval between log lines about a beacon node that is not responding yet at startup.
 const BEACON_REMINDER: Duration = Duration::from_secs(60);
 
-/// Starts a node and runs it until shutdown. `unconfined_reason` is set if the node runs in its keeper's process.
+/// Starts a node and runs it until shutdown. `unconfined_reason` is set if the node runs without a sandbox, in the process that holds the
+/// key shares.
 pub(crate) async fn start_and_run(
     config: Config,
     keeper: Link,

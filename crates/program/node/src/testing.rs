@@ -20,7 +20,8 @@ pub(crate) fn config(place: &Path, cluster: &NewCluster, json: &[u8]) -> Config 
     config::at(place)
 }
 
-/// Returns a keeper link for a component that never sends a request to its keeper.
+/// Returns a dummy link to the keeper (the process that holds the key shares), for testing components that never use it. Any request
+/// panics.
 pub(crate) fn no_keeper() -> crate::keeper::link::Link {
     crate::keeper::link::Link::new(|_| panic!("the keeper is asked"))
 }

@@ -164,8 +164,8 @@ impl Line {
         }
     }
 
-    /// Decodes the input that this line records. A permit is returned as the list of its validators, because only a ledger can create a
-    /// permit.
+    /// Decodes the input that this line records. A permit (the slashing protection database's permission to sign) is returned as the list
+    /// of its validators, because only that database can create a real one.
     pub(super) fn input(self, preset: Preset, codec: &Codec) -> Result<Recorded, String> {
         let (named, line) = match self {
             Line::From { source, input } => (Some(source), *input),

@@ -25,7 +25,8 @@ pub(super) struct Quotas {
 
 struct Quota {
     waiting: Arc<Semaphore>,
-    /// The rate limiter's state: the time by which everything that the peer has sent would have drained at [`BYTES_PER_SLOT`].
+    /// The state of the leaky-bucket rate limiter: the time at which the peer's bucket will be empty. Each message adds its size to the
+    /// bucket, which drains at [`BYTES_PER_SLOT`].
     paid_at: Time,
 }
 

@@ -265,8 +265,8 @@ impl Actor {
     }
 }
 
-/// Recreates a recorded permit. Only a ledger can create a permit, so an in-memory ledger is set up to grant and refuse the same
-/// validators. Its permits are never used to sign.
+/// Recreates a recorded permit to sign. Only a slashing protection database can create a permit, so this sets up an in-memory one that
+/// allows the `granted` validators and refuses the others in `request`. Its permits are never used to sign.
 fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result<Permit, Rejection> {
     let Some(request) = request else { return Err(Rejection::LedgerClosed) };
     let closed = |_| Rejection::LedgerClosed;

@@ -26,8 +26,8 @@ pub(super) struct Header {
     pub(super) takes_builders: bool,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) min_bid_gwei: u64,
-    /// Whether the engine trusted its ledger immediately. This is true for a file started while the node was running, since its engine had
-    /// already queried its peers.
+    /// Whether the engine trusted its slashing protection database without first checking it with its peers. This is true for a recording
+    /// file that began after the node's startup, since the engine had already made that check.
     #[serde(default)]
     pub(super) trusts_ledger: bool,
     /// The length in epochs of a doppelganger check that had not finished when the file was started.
@@ -42,7 +42,8 @@ pub(super) struct Header {
     pub(super) protocol: Protocol,
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) needs_full_blocks: bool,
-    /// The engine's beacon node rules. Missing in recordings from releases that used the first response from any beacon node.
+    /// The role of each beacon node, and the rules for how many must agree. Recordings from older releases omit this field, because those
+    /// releases simply used the first response from any beacon node.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) beacon_nodes: BeaconNodes,
     /// When the engine started, nanoseconds since genesis.
@@ -196,7 +197,7 @@ pub(crate) enum Line {
     },
     WallTime(i64),
     FetchFailed(DutyName),
-    /// The head slot from a beacon node's sync status that reports no problems.
+    /// The head slot that a healthy, synced beacon node reported in its sync status.
     HeadSlot(Slot),
     /// A beacon node's sync status that reports that it is syncing or has no working execution client.
     SyncStatus {
@@ -227,10 +228,11 @@ pub(crate) enum Line {
         /// Set instead of `known` for a block that is not verified yet. This field and `of_slot` are missing in older recordings.
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
-        /// Whether a known block is from the duty's own slot.
+        /// Whether the checked block is from the duty's own slot. Only applies if the beacon node knows the block.
         #[serde(default, skip_serializing_if = "is_false")]
         of_slot: bool,
-        /// This field and `checkpoint` record the fields of the same name in [`duty::BlockPosition`].
+        /// For a proposed block's parent: how many verified blocks the chain has between it and the duty's slot, up to a cap. This field
+        /// and `checkpoint` are copied from [`duty::BlockPosition`].
         #[serde(default, skip_serializing_if = "is_zero")]
         later_blocks: u8,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -255,7 +257,7 @@ pub(crate) enum Line {
     Status(u8, Bytes),
     /// A peer's index and its report on its beacon nodes.
     BeaconReport(u8, Bytes),
-    /// A fast protocol message that has no variant of its own.
+    /// The raw bytes of a peer's message in Phalanx's own (fast) protocol. Used for message types that no other `Line` variant covers.
     Message {
         from: u8,
         message: Bytes,
@@ -263,8 +265,9 @@ pub(crate) enum Line {
     Partials {
         from: u8,
         set: Bytes,
-        /// Since format 3: the short hash (mark) that replaces each signature, in validator key order. `set` is then encoded as the first
-        /// peer would send it, with zeroed signatures, so that it is identical for all peers and compresses well.
+        /// The 8-byte hashes that stand in for the partial signatures, in validator key order. Present from recording format 3 on. If
+        /// present, `set` has zeroed signatures and is encoded as if the cluster's first peer had sent it. That makes `set` identical for
+        /// all peers, so it compresses well.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         marks: Option<Bytes>,
     },

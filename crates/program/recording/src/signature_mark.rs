@@ -22,8 +22,8 @@ pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
     SignatureBytes(bytes)
 }
 
-/// Replaces the signatures of the local validator client's attestations and sync committee messages by marks. Selection proofs and
-/// RANDAO reveals stay whole, because later submissions may contain them.
+/// Replaces the signatures in the local validator client's attestations and sync committee messages with their 8-byte hashes (marks).
+/// Selection proofs and RANDAO reveals stay whole, because later submissions may contain them.
 pub(super) fn mark_own(submission: &mut Submission) {
     match submission {
         Submission::Attestations(items) => {

@@ -5,7 +5,8 @@
 
 use eth::{Fork, Proposal};
 
-/// The maximum size in bytes of the blobs and proofs that a replay restores. No beacon node may return a larger block.
+/// The maximum size in bytes of the blobs and proofs that a replay fills in with zeros. No real block exceeds it, because the node rejects
+/// larger block responses from beacon nodes.
 const MOST_BLOB_BYTES: usize = 128 << 20;
 
 /// Returns the block's SSZ up to its blob proofs, and the number of bytes that follow.

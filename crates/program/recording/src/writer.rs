@@ -44,8 +44,8 @@ const LEVEL: i32 = 1;
 /// within a slot, because all peers send the same values.
 const WINDOW_LOG: u32 = 22;
 
-/// The length in bytes from which a line counts as large, which means that it holds a block with blobs or many transactions. A few such
-/// lines fill the whole compression window, which takes a small cluster's other lines hours.
+/// The minimum length in bytes of a large line, meaning one that holds a block with blobs or many transactions. A few large lines fill the
+/// whole compression window. Without them, a small cluster takes hours to fill it.
 const LARGE_LINE: usize = 512 << 10;
 
 /// The recorder's settings, and the engine configuration that it writes to each file's header.
@@ -68,7 +68,8 @@ pub struct RecorderConfig {
     pub doppelganger_epochs: u64,
     /// Whether the doppelganger check follows a restore from a backup.
     pub is_restored: bool,
-    /// The engine's rules. Only the protocol and the need for full blocks are recorded, since no operator can change the others.
+    /// The engine's consensus rules. Only the protocol and whether full blocks are needed are recorded, since the other rules are not
+    /// configurable.
     pub rules: ConsensusRules,
     /// The roles and agreement rules of this node's beacon nodes.
     pub beacon_nodes: BeaconRules,
@@ -157,7 +158,7 @@ struct Open {
     began: Time,
     /// The file's length at the last flush.
     bytes: u64,
-    /// When the latest large line was written, if the compression window may still hold one.
+    /// When the latest large line (one that holds a big block) was written. `None` if the current zstd frame has no large line.
     large_line_at: Option<Time>,
 }
 
@@ -171,8 +172,8 @@ fn begin_frame(file: File) -> io::Result<Encoder<'static, File>> {
 }
 
 impl Open {
-    /// Writes a line. One slot after the last large line, no peer will repeat it any more, so this starts a new frame to free the
-    /// compression window's memory.
+    /// Writes a line. First starts a new zstd frame if a slot has passed since the last large line, which frees the compression window's
+    /// memory. By then no peer will send that line's block again, so keeping it in the window would not help compression.
     fn write(&mut self, line: &str, at: Time, slot_ns: i64) -> io::Result<()> {
         if self.large_line_at.take_if(|large| at.0 - large.0 >= slot_ns).is_some() {
             self.output.do_finish()?;

@@ -54,7 +54,7 @@ const LINGER: Duration = Duration::from_secs(10);
 pub const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 /// A ceremony in a running cluster aborts unless the new lock is signed this many epochs before the old shares expire. Operators need that
-/// time to move the new keystores to their signers, or to withdraw the ledger's promise to stop signing.
+/// time to move the new keystores to their signers, or to cancel the expiry, which is recorded in their slashing protection databases.
 pub const SPARE_EPOCHS: u64 = 2;
 
 /// This node's configuration for a ceremony.
@@ -82,7 +82,8 @@ pub struct Options {
     pub p2p_relays: Vec<RelaySource>,
     /// Peer addresses that override those in the peers' node records.
     pub p2p_peers: Vec<PeerAddress>,
-    /// The public keys of the invitations that the operators joined with. A connection that uses one of these keys aborts the ceremony.
+    /// The public keys of the invitations that the operators joined with. Their nodes no longer use these keys, so a connection with one
+    /// means that someone else has a copy of the invitation. Such a connection aborts the ceremony.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
     /// Another operator's copy of the finished lock. Used if this node missed the end of the ceremony and its peers have left.
     pub finished_lock: Option<Lock>,
@@ -100,7 +101,8 @@ pub struct Options {
 pub struct InSubprotocol {
     /// The subprotocol, which is named by [`subprotocol_name`].
     pub subprotocol: net::Subprotocol,
-    /// Cancelling this token aborts the ceremony and withdraws the ledger's promise to stop signing, unless this node has signed the lock.
+    /// Cancelling this token aborts the ceremony, and removes the old key shares' expiry from the slashing protection database. This only
+    /// applies until this node has signed the new lock.
     pub call_off: CancellationToken,
 }
 

@@ -79,7 +79,8 @@ pub struct AgreedDefinition {
     pub peers: Vec<PeerAddress>,
     /// The relays of the creator and of this operator.
     pub relays: Vec<RelaySource>,
-    /// The public keys of the invitations, which should no longer be in use. Only the creator knows them.
+    /// The public keys of the invitations. All operators have joined, so nobody should connect with these keys any more. Only the creator
+    /// knows them.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
 }
 

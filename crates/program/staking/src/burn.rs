@@ -1,7 +1,8 @@
 //! Detects burn addresses, from which funds can never be recovered. They are rejected on mainnet, but only cause a warning on other
 //! networks, where guides and tests use them.
 //!
-//! A Lido vault from another network also counts as one. The per-validator checks also warn about a wrong fee recipient for Lido.
+//! The address of a Lido vault on another network also counts as a burn address. The functions that check each validator's addresses also
+//! warn about a wrong fee recipient for Lido.
 
 use std::collections::BTreeSet;
 
@@ -15,9 +16,9 @@ use crate::contracts::{CONSOLIDATION_CONTRACT, DEPOSIT_CONTRACT, WITHDRAWAL_CONT
 /// The kind of funds that an address receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Money {
-    /// The stake, which goes to the withdrawal address.
+    /// The address receives the stake, so it is a withdrawal address.
     Stake,
-    /// The fees, which go to the fee recipient.
+    /// The address receives block fees, so it is a fee recipient.
     Fees,
 }
 

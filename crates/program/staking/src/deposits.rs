@@ -22,7 +22,7 @@ pub struct ClusterView {
     slot_ms: NonZeroU64,
     slots_per_epoch: Option<NonZeroU64>,
     peers: Vec<Peer>,
-    /// The queried node's diagnosis of each entry in `peers`. Empty if the node runs the first release.
+    /// The health of each entry in `peers`, as assessed by the queried node. Empty if that node runs Phalanx 0.1.0.
     diagnosed: Vec<status::NodeState>,
 }
 
@@ -73,8 +73,9 @@ impl ClusterView {
         matches!(self.diagnosed.get(position), Some(Silent | Unable | BeaconNodeFailing | NotSigning))
     }
 
-    /// Returns the operators whose nodes are still waiting for their turn to switch to the queried node's lock, and the Unix time of the
-    /// latest of their next turns. Returns `None` if there are none.
+    /// Returns the operators whose nodes have not switched to the queried node's cluster lock yet, or `None` if there are none. Nodes
+    /// switch one at a time, each in its own epoch. Also returns the Unix time by which each of these nodes will have reached its next such
+    /// epoch.
     pub fn switching(&self) -> Option<(Vec<OperatorName>, u64)> {
         let positions =
             (0..=u8::MAX).zip(&self.peers).filter(|(_, peer)| peer.is_switching).map(|(at, _)| at);

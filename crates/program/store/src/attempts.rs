@@ -13,13 +13,15 @@ use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names}
 /// The size limit for each file. A node writes about 20 KiB.
 const MAX_BYTES: usize = 4 << 20;
 
-/// Maximum number of dismissed slots to keep. The node also stores each dismissal with its attempt.
+/// The maximum number of slots in the file of failures that the operator has dismissed. The node also marks each failure as dismissed in
+/// its own record.
 const MOST_SLOTS: usize = 1_024;
 
 /// The files are world-readable, because the operator's command and the node may run as different users.
 const MODE: u32 = 0o644;
 
-/// Reads the stored attempts, skipping entries that only another release can parse.
+/// Reads the stored result of each component's latest attempt at its work, such as a beacon node's at building a block. Skips entries that
+/// only another release can parse.
 ///
 /// # Errors
 /// The file exists, but cannot be read or is not a JSON list.
@@ -27,7 +29,7 @@ pub fn read<T: DeserializeOwned>(data: &DataDirectory) -> Result<Vec<T>, Error> 
     read_list(data, names::ATTEMPTS)
 }
 
-/// Replaces the stored attempts.
+/// Replaces the stored result of each component's latest attempt at its work, such as a beacon node's at building a block.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -54,7 +54,8 @@ pub fn due(data: &DataDirectory, lock_hash: Root, next: Option<Root>) -> Option<
     }
 }
 
-/// Whether the node was restored from a backup and has since switched to another cluster lock. `lock_hash` is the hash of the current lock.
+/// Whether the node was restored from a backup, and has since moved on from the backup's cluster lock to a newer one. `lock_hash` is the
+/// hash of the current lock.
 pub fn has_caught_up(data: &DataDirectory, lock_hash: Root) -> bool {
     // When a backup is restored, the hash of its lock is written to `LAST_BACKUP`. If that hash is not `lock_hash`, the node has switched
     // to another lock after the restore.

@@ -41,7 +41,7 @@ pub fn built_in(network: Version) -> Option<KnownChain> {
 }
 
 impl ChainFile {
-    /// Returns the chain's file in this data directory.
+    /// Returns a handle for `chain.json` in this data directory. The file stores the chain's constants and fork schedule.
     pub fn of(data: &DataDirectory) -> ChainFile {
         ChainFile { path: data.path(names::CHAIN) }
     }
@@ -51,12 +51,12 @@ impl ChainFile {
         &self.path
     }
 
-    /// Returns the constants and forks of the chain with this genesis fork version. They come from the built-in table of public networks,
-    /// and from this file. Returns `None` if neither has the chain.
+    /// Returns the constants and forks of the chain with this genesis fork version. There are two sources: the built-in table of public
+    /// networks, and `chain.json`. Returns `None` if neither has the chain.
     ///
-    /// If both have the chain, their genesis validators roots are compared. Different roots mean that an operator wrote the file for a test
-    /// chain, so the file is used unchanged. With equal roots, the file may only add later forks, and is ignored if it contradicts the
-    /// table.
+    /// If both have it but their genesis validators roots differ, an operator wrote `chain.json` for a test chain, so the file is used
+    /// unchanged. If the roots are equal, the file may only add later forks to the built-in schedule. A file that contradicts that schedule
+    /// is ignored.
     ///
     /// # Errors
     /// The chain is not built in, and the file is damaged or belongs to another network.

@@ -34,7 +34,8 @@ impl DataDirectory {
         &self.ledger
     }
 
-    /// Returns the directory of the slashing ledger, which has the files that the node and the operator's commands write.
+    /// Returns the directory for the files that the node and the operator's commands write. It is the directory that contains the slashing
+    /// protection database.
     pub fn state_directory(&self) -> PathBuf {
         self.ledger.with_file_name(".")
     }

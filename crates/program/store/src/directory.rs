@@ -74,7 +74,8 @@ pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }
 
-/// The value that a closure passed to `publish` returns to have the draft directory moved into place.
+/// The return value with which a closure passed to `publish` reports that it has written all files. `publish` then moves the temporary
+/// (draft) directory into place.
 const DRAFT_IS_COMPLETE: bool = true;
 
 /// Like [`write_node`], but also writes the files in `more` as part of the same atomic step.
@@ -129,7 +130,8 @@ pub fn write_tree<'a>(
     })
 }
 
-/// Writes the directories of all nodes into the draft. Returns `false` if the progress callback requested a stop.
+/// Writes the directories of all nodes into `draft`, a temporary directory that is moved into place once complete. Returns `false` if the
+/// progress callback requested a stop.
 fn write_nodes(draft: &Path, cluster: &NewCluster, writing: WriteOptions<'_>) -> Result<bool, Error> {
     let WriteOptions { history, is_split, protection, passphrase, progress } = writing;
     let lock = &cluster.lock;
@@ -263,8 +265,8 @@ pub fn write_new(
     })
 }
 
-/// Replaces a file atomically, so that after a crash it has either the old or the new content. The file keeps its owner only if the
-/// directory has the same owner.
+/// Replaces a file atomically, so that after a crash it has either the old or the new content. The old file's owner is preserved only if
+/// that user also owns the parent directory.
 ///
 /// A rename cannot replace a file that is a mount point or lies in a read-only directory. Such a file is overwritten in place.
 ///

@@ -143,7 +143,7 @@ pub enum Error {
         /// The cause, and what to do.
         why: Explanation,
     },
-    /// A ceremony cannot control the slashing ledger.
+    /// A key ceremony cannot use the slashing protection database, where it records when the old key shares expire.
     LedgerControl {
         /// The path of the ledger.
         ledger: PathBuf,

@@ -8,7 +8,8 @@ use reconfiguration::exit_record::ExitRecord;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
-/// The maximum size of the record's file. The file needs about 110 bytes per validator for each holder of exit signatures.
+/// The maximum size of the file that records who has received exit signatures. The file needs about 110 bytes per validator for each
+/// recipient.
 pub const MAX_BYTES: usize = 16 << 20;
 
 const WHAT: &str = "the exit record";

@@ -143,10 +143,11 @@ impl ExitStore {
         write(&self.note_path(&Dropped(*key, Some(epoch))), &[])
     }
 
-    /// Records that these validators must not exit. This also covers exits that the node has not seen yet.
+    /// Records that these validators must not exit, by writing one marker file per validator. A marker blocks all of its validator's exits,
+    /// including those that the node only receives later.
     ///
     /// # Errors
-    /// A note cannot be written.
+    /// A marker file cannot be written.
     pub fn note_staying(&self, keys: &BTreeSet<GroupKey>) -> Result<(), Error> {
         let directory = self.notes_directory();
         make_directory(&directory)?;
@@ -163,8 +164,9 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| crate::prohibitions::is_set(&self.note_path(note)))
     }
 
-    /// Whether the operator has dropped this exit (`exit drop`). If so, this call also records that decision in the format of release
-    /// 0.3.0. The exit then stays dropped after a downgrade.
+    /// Whether the operator has dropped this exit with `exit drop`.
+    ///
+    /// As a side effect, a dropped exit is also recorded in the file format of release 0.3.0, so that it stays dropped after a downgrade.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         let is_dropped = self.is_dropped(key, epoch);
         if is_dropped {

@@ -125,7 +125,7 @@ pub fn add(path: &Path, registrations: &[SignedValidatorRegistration]) -> Result
     directory::replace_file(path, &to_json(content), 0o644)
 }
 
-/// Returns the JSON of a file with these registrations.
+/// Serializes builder registrations in the JSON format of the overrides file, which replaces registrations from the cluster lock.
 pub fn to_json(registrations: Vec<SignedValidatorRegistration>) -> Vec<u8> {
     let entry = |v1: SignedValidatorRegistration| Entry { version: "v1".to_owned(), v1 };
     let entries: Vec<Entry> = registrations.into_iter().map(entry).collect();

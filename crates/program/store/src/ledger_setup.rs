@@ -270,8 +270,8 @@ fn import_for_known_validators(
 
 /// Merges all signing history files that await import. Returns the path of one of those files, and the merged history.
 ///
-/// Exception: if one file is an empty history, only that file is returned. An empty history declares that all validators unknown to the
-/// ledger have never signed.
+/// An empty history has a special meaning: it declares that every validator missing from the slashing protection database has never signed.
+/// If one of the files is an empty history, nothing is merged and only that file is returned.
 ///
 /// # Errors
 /// A file cannot be read, or two files are for different networks.

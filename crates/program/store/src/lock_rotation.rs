@@ -275,10 +275,11 @@ impl LockRotation {
         Ok(destination)
     }
 
-    /// Moves an archived next lock back into place. Returns whether a lock was moved. A node archives its next lock when the key shares of
-    /// `present` seem to have been replaced. Call this when the operator declares that they were not replaced after all.
+    /// Restores an archived pending (next) cluster lock. Returns whether a lock was moved back into place.
     ///
-    /// The archived lock adds validators, and the archive may hold this node's only copy of the new validators' key shares.
+    /// A node archives its pending lock when it has evidence that the cluster has replaced the key shares of `present`, the current lock.
+    /// Call this when the operator declares that the shares were not replaced after all. The archived lock adds validators, and the archive
+    /// may hold this node's only copy of their key shares.
     ///
     /// # Errors
     /// The archived lock cannot be read or moved.

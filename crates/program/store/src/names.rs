@@ -124,8 +124,9 @@ table! {
     /// Records when the current key shares took over. The file has the hash of these shares, and the last epoch of the previous shares.
     pub SHARES_BEGIN = "shares-begin":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 3), switch: Replaced, access: Read;
-    /// The directory with a restored node's recovery secret. It also holds the share bundle and the lock from `restore --parcel`, if any.
-    /// The node deletes the directory once it has caught up with the cluster's newest lock.
+    /// The directory with a restored node's secret recovery key, which decrypts share bundles (encrypted copies of the node's key shares).
+    /// It also holds the bundle and the lock passed to `restore --parcel`, if any. The node deletes the directory once it has caught up
+    /// with the cluster's newest lock.
     pub RECOVERY = "recovery":
         place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 3), switch: Stays, access: Closed;
     /// The directory with the share bundles (encrypted key share backups) of this node and its peers.
@@ -198,8 +199,8 @@ table! {
 /// The definition of a cluster whose keys have not been generated yet. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory of the deposits that still have to be made. Once some deposits have been made, submitting the original files would repeat
-/// them. This directory is created only if the original files cannot be used.
+/// The directory with deposit data files for the deposits that still have to be made. It is created only if the deposit data files next to
+/// the cluster lock cannot be used. For example, once some deposits have been made, submitting those files would repeat them.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.

@@ -19,7 +19,8 @@ const OTHERS_ENTER: u32 = 0o001;
 pub struct SecretFiles {
     /// The node's private key file and the passphrase file, which are reported individually.
     single: Vec<PathBuf>,
-    /// Each key share's password file, or its keystore if it has none. There may be thousands, so their directories are reported instead.
+    /// One path per key share: its password file, or the keystore itself if there is no password file. There may be thousands, so a warning
+    /// about permissions names their directories instead.
     shares: Vec<PathBuf>,
 }
 

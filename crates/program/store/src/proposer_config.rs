@@ -65,7 +65,7 @@ pub enum Existing {
     Ours(Vec<u8>),
     /// A file that Charon or the operator wrote or edited, or the target of a symbolic link.
     Foreign(Vec<u8>),
-    /// Something that cannot be read, with the reason.
+    /// The path cannot be read, is not a regular file, or is too large. Holds the error message.
     Unreadable(String),
 }
 
@@ -79,7 +79,8 @@ pub struct Problem {
     pub help: String,
 }
 
-/// Returns the settings of all validators for the operator at `position` in the lock. `changed` must have been verified.
+/// Returns each validator's proposer settings (fee recipient and gas limit) for the operator at `position` in the lock. `changed` holds the
+/// registrations that override those in the lock. The caller must have verified their signatures.
 pub fn validators(
     lock: &Lock,
     position: usize,
@@ -237,10 +238,11 @@ fn most_common<T: Ord>(values: impl Iterator<Item = T>) -> Option<T> {
     counts.into_iter().max_by_key(|(_, count)| *count).map(|(value, _)| value)
 }
 
-/// Returns a URL from which a client derives the builder's authentication data.
+/// Returns the builder URL to put into the validator client's proposer config. The client derives the builder's authentication data from
+/// this URL and signs that data. The node supplies the builder's real address when it requests bids.
 ///
-/// The client only signs that data, and the node supplies the real address. So the URL can leave out credentials and paths, which do not
-/// belong in a world-readable file, and any character that a start script's shell might interpret.
+/// So the URL can leave out credentials and paths, which do not belong in a world-readable file, and any character that a start script's
+/// shell might interpret.
 fn client_url(builder: &Builder) -> String {
     let plain_origin = |url: &str| {
         let origin = Url::parse(url).ok()?.origin().ascii_serialization();

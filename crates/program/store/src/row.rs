@@ -27,7 +27,7 @@ pub struct Row {
 pub enum Place {
     /// A command-line flag sets the path. By default, the file is next to the cluster lock.
     Flag,
-    /// Beside the cluster lock, whose directory may be read-only.
+    /// The file is in the same directory as the cluster lock. That directory may be read-only.
     Lock,
     /// Beside the slashing ledger.
     Ledger,
@@ -45,7 +45,8 @@ pub enum Shape {
 /// Who writes a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// Written during setup, by a restore or by the operator. The node needs write access only when it switches to a new cluster lock.
+    /// The file is written by cluster setup, by a restore, or manually by the operator. The node needs write access only when it switches
+    /// to a new cluster lock.
     SetUp,
     /// Only the node writes the file.
     Node,
@@ -72,13 +73,13 @@ pub enum Backup {
 /// What happens to a file when the node switches to the next lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
-    /// The file stays as it is.
+    /// Switching to the next cluster lock leaves the file unchanged.
     Stays,
-    /// The switch moves the file from the next lock's directory into the node's directory, if the file exists.
+    /// If the next cluster lock's directory has this file, switching to that lock moves the file into the node's directory.
     Brought,
     /// The file is deleted.
     Removed,
-    /// If the cluster change requires it, `LockRotation::switch` replaces or creates the file in a dedicated step.
+    /// `LockRotation::switch` has specific code for this file, which replaces or creates it if the cluster change requires that.
     Replaced,
 }
 
@@ -93,6 +94,6 @@ pub enum Access {
     Delete,
     /// The node may read, write and delete the file.
     Write,
-    /// The entry is a directory, and each of its parts has its own access rights.
+    /// The path is a directory, and the node's access is defined separately for each file or subdirectory in it.
     Parts,
 }

@@ -57,7 +57,7 @@ impl ShareBundleStore {
         self.labels.values().copied().collect()
     }
 
-    /// Returns the labels of the share bundles that belong to `node`.
+    /// Returns the unencrypted headers (labels) of the stored bundles that contain the encrypted key shares of `node`.
     pub fn labels(&self, node: &NodePublicKey) -> Vec<Label> {
         self.labels.values().filter(|label| label.node == *node).copied().collect()
     }
@@ -91,7 +91,8 @@ impl ShareBundleStore {
         Ok(())
     }
 
-    /// Deletes the share bundles that this node no longer has to keep. `present` and `next` are the node's current and next cluster locks.
+    /// Deletes the share bundles (encrypted copies of a node's key shares) that this node no longer has to keep. `present` and `next` are
+    /// the node's current and next cluster locks.
     pub fn sweep(&mut self, present: &LockSummary, next: Option<&LockSummary>) {
         let all = self.all();
         for (path, _) in self.labels.extract_if(.., |_, label| !label.is_kept(&all, present, next)) {

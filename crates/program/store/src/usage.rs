@@ -15,7 +15,8 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Returns the combined usage so far of a process and its children, such as a keeper and its sandboxed node. Only available on Linux.
+    /// Returns the combined usage so far of a process and its children, such as `phalanx run` and its sandboxed node process. Only
+    /// available on Linux.
     pub fn of(process: u32) -> Option<Usage> {
         let add = |sum: Usage, one: Usage| Usage {
             processor: sum.processor + one.processor,
@@ -31,7 +32,8 @@ impl Usage {
     }
 }
 
-/// Returns `process`, followed by the IDs of the children that its main thread has spawned. A keeper spawns its node from that thread.
+/// Returns `process`, followed by the IDs of the children that its main thread has spawned. `phalanx run` spawns its sandboxed node process
+/// from that thread.
 pub fn with_children(process: u32) -> Vec<u32> {
     let children =
         std::fs::read_to_string(format!("/proc/{process}/task/{process}/children")).unwrap_or_default();

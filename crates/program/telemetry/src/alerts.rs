@@ -114,8 +114,8 @@ impl Alerts {
         alerts
     }
 
-    /// Clears the alert that the node is waiting for a beacon node. A joining operator's node may still have to wait for its first epoch
-    /// after that.
+    /// Clears the alert that the node is waiting for a beacon node. This does not mean that startup is complete: a joining operator's node
+    /// may still have to wait for the epoch in which its key shares take effect.
     pub fn note_beacon_node_online(&self) {
         self.0.has_beacon_node.store(true, Ordering::Relaxed);
     }

@@ -122,7 +122,7 @@ const CHECKS: [Check; 14] = [
     ),
 ];
 
-/// The latest readings, and the earlier ones that they are compared with.
+/// Snapshots of the node's metrics for the health checks: the latest one, and two earlier ones to compare it with.
 struct Window<'a> {
     now: &'a Readings,
     minutes_ago: &'a Readings,

@@ -223,7 +223,8 @@ fn timestamp() -> String {
     time
 }
 
-/// For each of these crates, the other crates and modules that a log filter naming it also applies to.
+/// Expands crate names in log filters. A filter for the crate in an entry's first field also applies to the crates and modules in its
+/// second field.
 const PARTS: [(&str, &[&str]); 3] = [
     ("node", &["store", "telemetry", "setup", "signer::signers", "net::peers", "custody::ledger_thread"]),
     ("store", &["custody::ledger_thread"]),

@@ -113,8 +113,8 @@ pub struct Metrics {
     pub upstream: UpstreamMetrics,
 }
 
-/// Returns the time from which a duty's delay is measured. As in Charon's metrics, this is the due time if clients wait for it, and
-/// otherwise the start of the slot.
+/// Returns the time from which a duty's delay is measured, as in Charon's metrics. For attestations, aggregates and sync contributions,
+/// this is the point in the slot at which they are due. For other duties, it is the start of the slot.
 fn counts_from(spec: &Spec, duty: Duty) -> Time {
     let due_ns = match duty.kind {
         DutyKind::Attester => spec.attestation_due_ns(duty.slot),
@@ -125,7 +125,8 @@ fn counts_from(spec: &Spec, duty: Duty) -> Time {
     Time(spec.slot_start_ns(duty.slot).saturating_add(due_ns))
 }
 
-/// Returns a duty's delay in seconds, measured from `counts_from`. Returns 0 if a head event started the duty early.
+/// Returns a duty's delay in seconds, measured from its due time or the start of its slot (see `counts_from`). Returns 0 if a head event
+/// started the duty early.
 fn delay_s(spec: &Spec, duty: Duty, now: Time) -> f64 {
     now.0.saturating_sub(counts_from(spec, duty).0).max(0) as f64 / 1e9
 }
@@ -291,7 +292,8 @@ impl Metrics {
         self.readyz.set(code);
     }
 
-    /// Counts a block after which `leader` has led clearly more block proposals than it has had turns.
+    /// Increments the counter for unfair leader rotation. Call this after a block if `leader` has led clearly more block proposals than the
+    /// rotation assigned to it.
     pub fn skewed_share(&self, leader: qbft::PeerIndex) {
         self.consensus.count_skewed_share(leader);
     }
@@ -316,7 +318,8 @@ impl Metrics {
         self.slashed.set(validators as i64);
     }
 
-    /// Sets, for each signer, the number of validators for which it is signing nothing.
+    /// Sets the gauge of validators without a working signer. `unsigned` groups them by the name of the signer that is expected to sign for
+    /// them.
     pub(crate) fn unsigned(&self, unsigned: &BTreeMap<String, Vec<GroupKey>>) {
         self.unsigned.clear();
         for (signer, keys) in unsigned {

@@ -30,7 +30,7 @@ use crate::health::HealthChecks;
 use crate::metrics::Metrics;
 use crate::starting;
 
-/// How many epochs after it happened a one-off loss still sets its gauge.
+/// For how many epochs a one-off failure, such as a missed block, keeps the `phalanx_losing` gauge set.
 const LOSING_EPOCHS: u64 = 3;
 
 /// The HTTP server at the monitoring address. It starts before the node has a beacon node, and the running node's pages are added later.
@@ -181,8 +181,9 @@ async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
     page(&monitor.registry)
 }
 
-/// Sets the gauge for each kind of loss. Called before each scrape, so all gauges exist from the first one on. A remembered failure from
-/// before `recent` does not count, or Prometheus would repeat its alert for months.
+/// Sets the `phalanx_losing` gauge for each kind of loss. Called before each scrape, so all gauges exist from the first one on. A failure
+/// stays in `verdict` until it is fixed or dismissed. Failures before the slot `recent` are therefore ignored, or Prometheus would repeat
+/// its alert for months.
 pub(crate) fn show_losses(verdict: &Verdict, recent: Slot, metrics: &Metrics) {
     let is_present = |finding: &&Finding| finding.failed_slot.is_none_or(|slot| slot >= recent);
     for what in diagnosis::losses::names() {

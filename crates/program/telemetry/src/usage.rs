@@ -11,7 +11,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use store::usage::Usage;
 
-/// The CPU time of this node's keeper in milliseconds. Only set if the node is sandboxed.
+/// The CPU time in milliseconds of this node's keeper, the parent process that holds the key shares. Only set if the node is sandboxed.
 static KEEPER: OnceLock<AtomicU64> = OnceLock::new();
 
 /// Records that the node is sandboxed, and adds its keeper's CPU time to the metrics.

@@ -10,7 +10,7 @@ const STOPPING: &str = "stopping";
 /// Why the client's part of a duty failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Failure {
-    /// The node has nothing to sign, or rejected what was signed.
+    /// The node returned an error: it had no data for the client to sign, or it rejected the client's signed message.
     #[error("the node rejected the request: {0}")]
     Node(ApiError),
     /// The node found that a signature does not match its key share.

@@ -1,4 +1,4 @@
-//! Tracks the chain's head, and waits for it to arrive or to be verified.
+//! Tracks the chain's head. Lets duties wait for a slot's block to arrive, or for the execution client to verify an optimistic head.
 
 use eth::{Root, Slot};
 

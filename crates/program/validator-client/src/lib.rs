@@ -54,8 +54,8 @@ pub trait Node: Backend {
     /// The head of the chain, if it is verified. Otherwise the error is [`optimistic_head`].
     fn head(&self) -> impl Future<Output = Result<Root, ApiError>> + Send;
 
-    /// Returns the head that sync committee members sign in the slot. This is `local`, the verified head, unless the cluster needs a
-    /// different one.
+    /// Returns the block root that sync committee members sign in the slot. This is normally `local`, this node's verified head. If the
+    /// cluster's nodes have different heads, it may be a peer's head, because partial signatures only combine for the same root.
     fn sync_head(&self, _slot: Slot, local: Root) -> impl Future<Output = Root> + Send {
         async move { local }
     }
@@ -96,7 +96,7 @@ pub struct Client<N> {
     parts: Parts<N>,
     duties: Duties,
     heads: watch::Sender<Head>,
-    /// The newest slot whose attestations are done, if there were any.
+    /// The latest slot in which this client had attestation duties and has finished them.
     attested: watch::Sender<Slot>,
     contributors: selecting::Contributors,
 }
@@ -132,9 +132,11 @@ impl<N: Node> Client<N> {
         self.run_from(first)
     }
 
-    /// Like [`Client::run`], but for key shares that no process has used, so the slot `first` may already have started. A slot's work is
-    /// chosen at its start, so this waits for the duties and for the signer to have `validators` shares, until at most a quarter into that
-    /// slot.
+    /// Like [`Client::run`], but starts with the slot `first`, even if that slot has already begun. This is safe only for new key shares,
+    /// which no process has signed with.
+    ///
+    /// A slot's work is chosen once, at its start. So this first waits until the duties are known and the signer has key shares for
+    /// `validators` validators, but no longer than a quarter into that slot.
     pub async fn run_with_new_shares(self: Arc<Self>, first: Slot, validators: usize) {
         let Parts { spec, clock, signer, .. } = &self.parts;
         let last_moment = spec.slot_start_ns(first) + spec.slot_duration_ns() / 4;

@@ -133,7 +133,8 @@ impl<N: Node> Client<N> {
         submit_batches(self.slot_now(), signed, complete, submit).await == of_own.len()
     }
 
-    /// Signs and submits the proposers' authorizations of requests to builders, like [`Client::prefer`].
+    /// Signs and submits the authorizations that proposers need in order to request bids from builders. As with [`Client::prefer`], only
+    /// validators whose key shares the signer has are included. Returns false if any has failed.
     pub async fn authorize_builder_requests(
         &self,
         mut requests: Vec<(PublicKeyBytes, BuilderRequestAuth)>,

@@ -55,8 +55,8 @@ impl Contributors {
 }
 
 impl<N: Node> Client<N> {
-    /// Determines which of an epoch's attesters aggregate. Call this when the attester duties become known or change. Returns whether the
-    /// node had all selection proofs.
+    /// Determines which of an epoch's attesters aggregate. Call this when the attester duties become known or change. Returns true if the
+    /// node returned a combined selection proof for every attester.
     ///
     /// # Errors
     /// The node returned no combined selection proofs.
@@ -93,8 +93,10 @@ impl<N: Node> Client<N> {
         Ok(proofs == duties.len())
     }
 
-    /// Signs the selection proofs for one chunk of attesters, and stores the combined proofs as they arrive. Returns their number for each
-    /// batch. A chunk starts signing once the previous one has its first signatures, and all chunks wait for the peers concurrently.
+    /// Signs the selection proofs for one chunk of attesters, and stores the combined proofs as they arrive. The signer may return the
+    /// chunk's signatures in several batches. Returns the number of combined proofs for each batch.
+    ///
+    /// A chunk starts signing once the previous one has its first signatures, and all chunks wait for the peers concurrently.
     async fn select_part(
         &self,
         epoch: Epoch,
@@ -134,8 +136,8 @@ impl<N: Node> Client<N> {
         }
     }
 
-    /// Determines which sync committee members contribute in a slot, and whether the node had all selection proofs. Fails if the node does
-    /// not respond by the end of the slot.
+    /// Determines which sync committee members are aggregators in a slot. The returned flag is true if the Phalanx node returned a combined
+    /// selection proof for every member. Fails if the node does not respond by the end of the slot.
     pub(crate) async fn select_members(
         &self,
         slot: Slot,

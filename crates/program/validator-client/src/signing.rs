@@ -28,9 +28,9 @@ pub trait Permits: Send + Sync + fmt::Debug {
     /// them.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>>;
 
-    /// Signs the messages that the ledger has already recorded, if the ledger's owner holds the key shares for all of them. That owner
-    /// checks its ledger before it signs, so requesting a permit would only add a round trip. Returns the signatures by validator, omitting
-    /// messages that were not signed.
+    /// Signs messages that the slashing protection database has already recorded, provided that the process with that database also holds
+    /// the key shares for all of them. That process checks the database before it signs, so requesting a permit first would only add a
+    /// round trip. Returns the signatures by validator, omitting messages that were not signed.
     fn sign_recorded<'a>(
         &'a self,
         _messages: &'a [(GroupKey, Message)],

@@ -79,9 +79,10 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     }
 }
 
-/// Selects the slot's contributors, and retries once when contributions are due if the proofs were missing. Teku's client sends its proofs
-/// only then, but the node gives up slightly earlier. A partial response is not retried, because proofs that never arrive would delay the
-/// complete ones.
+/// Selects the slot's sync committee aggregators. If no selection proof could be combined, retries once when contributions are due. A peer
+/// that runs Teku's validator client sends its partial proofs only at that time, slightly after the first request has timed out.
+///
+/// There is no retry if some proofs were combined, because waiting for proofs that may never arrive would delay those.
 async fn select_until_due<N: Node>(
     client: &Client<N>,
     slot: Slot,

@@ -12,10 +12,11 @@ use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// The base in which the random factors are written. 13 is the smallest prime that divides the curve's cofactor.
+/// The base in which each signature's random factor is written.
 ///
-/// The subgroup check multiplies each signature by a random digit. A point outside the subgroup can have a component of order 13. One in 13
-/// digit values makes that component vanish, so the check misses it. A larger base would not lower that rate.
+/// The subgroup check multiplies each signature by a random digit. A point outside the subgroup can have a component of order 13, the
+/// smallest prime that divides the curve's cofactor. Multiplying by a multiple of 13 cancels that component, so one digit in 13 misses the
+/// bad point. A larger base would not lower that rate.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
@@ -72,7 +73,7 @@ fn times_thirteen(point: &blst_p2) -> blst_p2 {
     points::sum(&points::sum(&G2::double(&four), &four), point)
 }
 
-/// Multiplies each signature by one digit of its factor, and returns the sum. `place` is the position of that digit.
+/// Multiplies each signature by one digit of its random scalar in `factors`, and returns the sum. `place` is the position of that digit.
 fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> blst_p2 {
     // Bucket i collects the signatures whose digit is ±(i + 1). Signatures with a negative digit are negated.
     let mut buckets: [Vec<blst_p2_affine>; LARGEST as usize] = Default::default();

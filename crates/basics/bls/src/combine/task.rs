@@ -69,7 +69,7 @@ impl<'a> Task<'a> {
         Some(Entry { key, message: self.message, signature: *signature.point() })
     }
 
-    /// Returns the indices of the suspect partial signatures.
+    /// Returns the indices of the partial signatures that are in the subgroup, but were part of a batch that failed verification.
     pub(super) fn suspects(&self) -> Vec<usize> {
         (0..self.partials.len()).filter(|partial| self.statuses[*partial] == PartialStatus::Suspect).collect()
     }

@@ -36,8 +36,10 @@ macro_rules! sized {
 }
 
 impl Proposal {
-    /// Returns the block without its payload and blobs, marked as having its payload held by a node. Returns `None` if the block is already
-    /// blinded, or if its payload or blobs could not be published, because blinding would hide that defect from the nodes that validate it.
+    /// Returns the block without its payload and blobs, with a flag that says a cluster node keeps them.
+    ///
+    /// Returns `None` if the block is already blinded. Also returns `None` if the payload or blobs are unfit to publish, because blinding
+    /// would hide that defect from the nodes that validate the block.
     pub fn blind(&self) -> Option<Proposal> {
         if self.blinded() || !self.has_payload() || !self.blobs_fit() || self.parts.lacks_blobs {
             return None;
@@ -59,12 +61,12 @@ impl Proposal {
         blinded.ok()
     }
 
-    /// Decodes a blinded block whose payload is held by a node, from the outputs of [`Proposal::to_ssz`] and
+    /// Decodes a block that a cluster node has blinded, keeping the payload for itself. Takes the outputs of [`Proposal::to_ssz`] and
     /// [`Proposal::envelope_summary`].
     ///
     /// # Errors
-    /// The bytes are invalid, the payload is a builder's, or `summary` does not match the fork. It is required from Gloas on, and not
-    /// allowed before.
+    /// The bytes are invalid, the payload is a builder's, or `summary` does not match the fork. `summary` must be `Some` from Gloas on, and
+    /// `None` before.
     pub fn from_held_ssz(
         preset: Preset,
         fork: Fork,
@@ -120,8 +122,8 @@ impl Proposal {
         self.own_payload_root().map(|root| EnvelopeSummary { root, fee_recipient, is_empty })
     }
 
-    /// Whether `whole` is the full version of this blinded block, whose payload a node holds. Also checks that the actual payload matches
-    /// this block's envelope summary.
+    /// Whether a cluster node blinded this block itself, and `whole` is the full version of it. Also checks that the payload in `whole`
+    /// matches this block's envelope summary.
     pub fn is_blinded_form_of(&self, whole: &Proposal) -> bool {
         self.is_payload_held
             && !whole.blinded()

@@ -14,8 +14,8 @@ const ANNOUNCEMENTS: usize = 16;
 pub struct KnownChain {
     /// The configuration that the node followed most recently. Its forks after `settled` may still be postponed or cancelled.
     pub spec: Spec,
-    /// The last epoch whose forks are certain. It advances with finality rather than the clock, because an outdated beacon node misses a
-    /// fork and only reports it once it is upgraded.
+    /// The last epoch up to which the fork schedule can no longer change. It follows finality rather than the clock, because an outdated
+    /// beacon node can run past a fork and report that fork only after an upgrade.
     pub settled: Epoch,
     /// The forks after `settled` that the main beacon nodes have scheduled, oldest first.
     pub announcements: Vec<Announcement>,
@@ -76,8 +76,8 @@ impl KnownChain {
         std::mem::replace(&mut self.announcements, received) != self.announcements
     }
 
-    /// Chooses the configuration to follow like [`KnownChain::follow_at_start`], but ignores beacon nodes that still schedule a withdrawn
-    /// fork. Their forks must be [recorded](Self::record_forks) first.
+    /// Chooses the configuration to follow like [`KnownChain::follow_at_start`], but ignores beacon nodes that still schedule a fork that
+    /// has been cancelled or rescheduled. The beacon nodes' fork schedules must be [recorded](Self::record_forks) first.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.
         let is_current =
@@ -85,8 +85,10 @@ impl KnownChain {
         self.follow_at_start(&main.iter().copied().filter(is_current).collect::<Vec<_>>(), present)
     }
 
-    /// Whether `spec` schedules a withdrawn fork, meaning one that the first main beacon node, or a majority of them, has cancelled or
-    /// rescheduled. Any other single beacon node may just have been downgraded.
+    /// Whether `spec` schedules a fork that has been withdrawn, that is, cancelled or rescheduled.
+    ///
+    /// A withdrawal counts if it comes from the first main beacon node, or from a majority of the main beacon nodes. Any other beacon node
+    /// that drops a fork on its own may just have been downgraded.
     fn has_withdrawn_fork(&self, spec: &Spec, names: &[String]) -> bool {
         spec.scheduled_forks().into_iter().any(|(fork, epoch)| {
             let withdraws = |name: &String| {
@@ -102,7 +104,7 @@ impl KnownChain {
         })
     }
 
-    /// Checks that a beacon node's configuration has the chain's constants and its settled forks.
+    /// Checks that a beacon node's configuration has the chain's constants, and the same forks up to the finalized epoch in `settled`.
     ///
     /// # Errors
     /// The first [`Difference`].
@@ -130,8 +132,10 @@ impl KnownChain {
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
-    /// Like `follow`, but for a node that is starting and may have missed a fork. An outdated beacon node would confirm the old schedule,
-    /// so the first beacon node is trusted if it only adds a fork that this release knows.
+    /// Returns the configuration to follow at startup, when this node may have missed a fork.
+    ///
+    /// `follow` keeps the stored schedule as long as any beacon node confirms it, which an outdated beacon node would do. So this method
+    /// trusts the first beacon node's schedule if it only adds a fork that this release knows.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let adds_a_fork = |reported: &&Spec| {
             self.admit(reported).is_ok()
@@ -145,8 +149,8 @@ impl KnownChain {
         }
     }
 
-    /// Advances `settled` to the finalized epoch, which makes the forks up to then permanent. An unknown fork is never settled, because the
-    /// release that supports it has to learn it again.
+    /// Advances `settled` to the finalized epoch, which makes the forks up to that epoch permanent. `settled` stops short of a fork that
+    /// this release does not know, because a later release that supports the fork must still learn it from the beacon nodes.
     pub fn settle(&mut self, finalized: Epoch, present: Epoch) {
         let last_known = self.spec.newer_fork.as_ref().map(|newer| Epoch(newer.epoch.0.saturating_sub(1)));
         self.settled = self.settled.max(finalized.min(present).min(last_known.unwrap_or(present)));

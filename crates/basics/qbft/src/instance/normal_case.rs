@@ -43,10 +43,10 @@ impl Instance {
         true
     }
 
-    /// Broadcasts a single PREPARE for this node's own value in round 1, once that value is accepted.
+    /// Broadcasts one PREPARE for this node's own value in round 1, without a leader's proposal, once the value has passed validation.
     ///
-    /// To peers, this is indistinguishable from a leader that proposed a different value to each node, which the algorithm tolerates. Later
-    /// rounds need a proposal, because only its justification shows that no other value can have been decided.
+    /// This is safe: to peers it looks like a leader that proposed a different value to each node, which QBFT tolerates. Later rounds do
+    /// need a proposal, because only a proposal's justification rules out an earlier decision for another value.
     pub(super) fn upon_accepted_own_vote(&mut self, out: &mut Vec<Output>) -> bool {
         let round = Round::FIRST;
         if self.round != round {

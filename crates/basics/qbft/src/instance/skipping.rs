@@ -8,13 +8,13 @@ use super::Instance;
 use crate::{Cause, Output, PeerIndex, Role, Round};
 
 impl Instance {
-    /// Returns the round that this node requested with [`Output::Skip`], if it has not entered that round yet.
+    /// Returns the later round that this node has asked its peers to skip to (see [`Output::Skip`]), if it has not entered that round yet.
     pub fn wish(&self) -> Option<Round> {
         Some(self.wishes[usize::from(self.me.0)]).filter(|wish| *wish > self.round && !self.decided)
     }
 
-    /// Records a peer's skip request, or sends one if `from` is this node. After the decision, the peer gets the proof instead, as it does
-    /// for a ROUND_CHANGE.
+    /// Records a peer's request to skip to `round`, or sends such a request if `from` is this node. If the instance has already decided,
+    /// the peer is sent the proof of the decision instead, as it is after a ROUND_CHANGE.
     pub(super) fn receive_skip(&mut self, from: PeerIndex, round: Round, out: &mut Vec<Output>) {
         if !self.config.has(from) {
             return;

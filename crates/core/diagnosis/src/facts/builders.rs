@@ -24,8 +24,8 @@ pub struct BuilderStatus {
 }
 
 impl BuilderStatus {
-    /// Returns whether most of the `peers` use builders while this node does not because `builder-api` is unset. `None` until enough peers
-    /// have reported.
+    /// Returns whether this node has builders off only because `builder-api` is unset, although most peers use builders. `peers` is the
+    /// number of peers. Returns `None` until enough of them have reported.
     pub(crate) fn is_left_out(&self, peers: usize) -> Option<bool> {
         let using = self.peers.values().filter(|is_on| **is_on).count();
         let not_using = self.peers.len() - using;

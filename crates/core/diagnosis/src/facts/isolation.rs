@@ -11,7 +11,8 @@ pub struct Isolation {
     pub positions: BTreeSet<usize>,
     /// True if all main beacon nodes are isolated.
     pub covers_all_main: bool,
-    /// True if there is a split, and all beacon nodes in the cluster other than the isolated ones agree.
+    /// True if the cluster's beacon nodes disagree on checkpoints, and the isolated ones are the only dissenters. A local beacon node is
+    /// isolated if it has zero peers and is behind or syncing.
     pub explains_split: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Facts from the reward accounts: the results of block proposals, and builders' unpaid promises.
+//! Facts from the node's reward history: the results of block proposals, and payments that builders promised but did not make.
 
 use eth::Slot;
 

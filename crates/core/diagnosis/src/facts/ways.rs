@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 /// The intermediary through which this node reaches a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// The peer at this position.
+    /// Traffic is forwarded by the peer with this index in the cluster.
     Peer(usize),
     /// The relay with this name.
     Relay(String),

@@ -16,7 +16,8 @@ use crate::step::Step;
 /// The maximum number of characters of a beacon node's response that a finding quotes.
 const MAX_QUOTED_CHARS: usize = 200;
 
-/// The inactivity leak begins when the finalized epoch is more than `MIN_EPOCHS_TO_INACTIVITY_PENALTY` behind the previous one.
+/// The inactivity leak begins once the finalized epoch is more than this many epochs behind the current one. The spec's
+/// `MIN_EPOCHS_TO_INACTIVITY_PENALTY` is one less, because it counts from the previous epoch.
 const LEAK_AFTER_EPOCHS: u64 = 5;
 
 /// The chain counts as stalled after this many slots without a block. A working chain never has this many empty slots in a row.
@@ -125,8 +126,8 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
     )))
 }
 
-/// Returns the finding for a doppelganger check whose liveness requests are rejected. The check also ends when enough peers attest, so this
-/// is only a warning while they can.
+/// Returns the finding for a doppelganger check whose liveness requests are rejected. The check also ends when enough peers attest. So the
+/// finding is a warning if enough nodes can sign, and a failure otherwise.
 pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     let advice = liveness_rejected(facts)?;
     let (level, consequence) = if nodes.able >= facts.needed {

@@ -1,4 +1,5 @@
-//! Detects a single node or relay whose failure would stop a cluster that otherwise has a node to spare.
+//! Detects a single point of failure in connectivity: a node or relay without which a quorum cannot communicate, even though enough nodes
+//! could still sign.
 
 use crate::facts::{Facts, Way};
 use crate::nodes::Nodes;
@@ -34,7 +35,7 @@ fn carries_quorum(facts: &Facts, able: &[usize]) -> bool {
     others.len() >= facts.needed && others.iter().filter(keeps_quorum).count() < facts.needed
 }
 
-/// Whether enough nodes would be left after the failure of this peer or relay, but this node could not reach them.
+/// Whether the failure of the peer or relay in `way` would cut this node off from a quorum, even though enough nodes could still sign.
 fn is_only_way_to_quorum(way: &Way, facts: &Facts, able: &[usize]) -> bool {
     let left = able.iter().filter(|position| *way != Way::Peer(**position));
     let reachable = left.clone().filter(|position| facts.ways.sole.get(position) != Some(way));

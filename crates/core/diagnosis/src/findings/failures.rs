@@ -1,4 +1,5 @@
-//! Findings for failures that the node remembers until the component succeeds or the operator dismisses them.
+//! Findings for past failures of a component, such as a beacon node or a signer. The node remembers each failure until that component
+//! succeeds or the operator dismisses the failure.
 
 use cluster::utc_time;
 use duty::{DutyKind, Reason};
@@ -15,7 +16,8 @@ use crate::step::Step;
 use crate::validator_status::Stage;
 use crate::words::{capitalized, seconds};
 
-/// Returns the findings for all remembered failures, costliest first, including those that a current problem hides.
+/// Returns a finding for each past failure that no success or dismissal has cleared, costliest first. Unlike `shown`, this includes
+/// components that also have an ongoing problem.
 pub fn remembered(facts: &Facts) -> Vec<Finding> {
     if facts.active == 0 && facts.stages.has([Stage::Exited, Stage::Withdrawn]) && !facts.is_in_sync_committee
     {
@@ -33,7 +35,8 @@ pub fn remembered(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// Returns the remembered failures to display. Omits components that have a current problem, which the operator must fix first.
+/// Returns the findings to display for past failures that have not been cleared. Omits a component's past failure while that component has
+/// an ongoing problem, because the operator must fix that problem first.
 pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let mut findings = remembered(facts);
     findings.retain(|finding| match finding.key {
@@ -55,7 +58,8 @@ pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     findings
 }
 
-/// Merges a missed block with the local beacon node's failure to build it, so that the operator sees one next step instead of two.
+/// Merges the finding for a missed block into the finding that a local beacon node failed to build that block. The operator then sees one
+/// next step instead of two.
 fn join_lost_block_with_its_cause(findings: &mut [Finding]) {
     // The lost block comes first.
     let Some((block, others)) = findings.split_first_mut() else { return };

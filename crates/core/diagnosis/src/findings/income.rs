@@ -60,8 +60,8 @@ fn recent_misses(facts: &Facts) -> Option<Finding> {
     Some(finding.because(&losses::advice(latest, DutyKind::Attester).cause))
 }
 
-/// Returns the finding for consistently low attestation rewards. Only the reward accounts reveal late attestations, wrong heads, and misses
-/// that are far apart.
+/// Returns the finding for consistently low attestation rewards. It is based on the on-chain reward history, which is the only source that
+/// reveals late attestations, wrong head votes and occasional misses.
 pub(super) fn poor_rewards(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     // The accounts lag by some epochs. Until they catch up, they show a stop that has ended as if it went on.
     let has_just_started = facts.nodes[facts.me].age != Age::Settled;
@@ -116,8 +116,9 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// Returns the finding for a node that does not use builders although most peers do. Peers that merely follow others do not enable builders
-/// on this node, so a joining operator could otherwise stay without them.
+/// Returns the finding for a node that does not use builders although most peers do. A node without a `builder-api` setting adopts only
+/// values that peers have set explicitly, not values that they adopted too. So without this finding, a joining operator might never enable
+/// builders.
 pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     let own = &facts.nodes[facts.me];
     // The next peer to connect may switch them on, and `builders_off` has the same fix.

@@ -12,7 +12,7 @@ pub fn of_lido_fees(wrong: &WrongFees) -> Finding {
     Finding::new(Subject::LidoFees, Level::Poor, &wrong.title(), consequence, wrong.step())
 }
 
-/// Returns the task that replaces the usual deposit reminder if any validator awaiting a deposit withdraws to a Lido vault.
+/// Returns the reminder to show if any validator that awaits a deposit withdraws to a Lido vault. It replaces the usual deposit reminder.
 pub(super) fn deposit(facts: &Facts) -> Option<Finding> {
     if facts.lido.unfunded == 0 {
         return None;

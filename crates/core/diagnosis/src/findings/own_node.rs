@@ -22,7 +22,8 @@ pub(super) fn brake(facts: &Facts) -> Option<Finding> {
     Some(Finding::new(Subject::Brake, Level::Wrong, title, consequence, advice.step).because(&advice.cause))
 }
 
-/// Returns the finding for slashed validators. Once the operator acknowledges a slashing, it appears only in the validator stages.
+/// Returns the finding for slashed validators. Once the operator has acknowledged every slashing, there is no finding, and the validators
+/// only show up as slashed in the counts by lifecycle stage.
 pub(super) fn slashed(facts: &Facts) -> Option<Finding> {
     if facts.slashed <= facts.acknowledged {
         return None;

@@ -40,8 +40,8 @@ impl Component {
     }
 }
 
-/// Whether a Gloas requirement is known to be unmet, or could not be tested. The discriminant is an offset added to the component's bit
-/// position.
+/// Whether a Gloas requirement is known to be unmet, or could not be tested. In the `GapKinds` bit set, a gap's bit index is this
+/// discriminant plus that of the gap's component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
     /// The component does not meet the requirement.
@@ -56,7 +56,7 @@ pub enum Grade {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Gap {
-    /// The validator client uses the first fee recipient instead of the second.
+    /// The validator client uses the wrong fee recipient. The fields are the actual address and the expected one.
     ClientFeeRecipient(Address, Address),
     /// The validator client uses the first gas limit instead of the second.
     ClientGasLimit(u64, u64),
@@ -64,7 +64,7 @@ pub enum Gap {
     ClientSignsNoPreferences,
     /// The validator client did not sign bid requests for these builders.
     ClientSignsNoRequests(Vec<String>),
-    /// The validator client's preparations or registrations cannot be read.
+    /// Phalanx could not parse the validator client's proposer preparations (`prepare_beacon_proposer`) or builder registrations.
     ClientUnreadable,
     /// The validator client has sent no fee recipient.
     ClientSilent,
@@ -78,11 +78,13 @@ pub enum Gap {
     BeaconNodeLacksFork(String, Epoch),
     /// This beacon node does not serve these API routes.
     BeaconNodeLacksRoutes(String, Vec<String>),
-    /// This beacon node refuses an empty list of proposer preferences.
+    /// This beacon node rejected a test request with an empty list of proposer preferences, which may mean that it does not have that
+    /// endpoint.
     BeaconNodeRefusesTest(String),
     /// This beacon node cannot be tested.
     BeaconNodeUntested(String, TestResponse),
-    /// The named builder has only a placeholder URL, although the chain is the named public network.
+    /// A builder has only a placeholder URL, although the cluster runs on a public network. The fields are the builder's name and the
+    /// network's name.
     BuilderWithoutAddress(String, String),
     /// This builder does not respond to status requests.
     BuilderSilent(String),
@@ -151,7 +153,8 @@ impl Gap {
         }
     }
 
-    /// Returns true if even a ready component may show this gap permanently. The operator could never clear an alert about such a gap.
+    /// Returns true if this gap can be a permanent false positive on a component that is ready for Gloas. The operator could never clear an
+    /// alert about such a gap.
     pub fn is_inconclusive(&self) -> bool {
         matches!(self, Gap::BeaconNodeRefusesTest(_))
     }
@@ -183,7 +186,8 @@ impl Gap {
     }
 }
 
-/// A bit set of the components and grades of a node's Gloas readiness gaps. Peers learn only this, never an address or any text.
+/// A bit set that says which of a node's components are not ready for Gloas, and which could not be tested. Peers learn only this, never an
+/// address or any text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GapKinds(pub u32);
 
@@ -193,7 +197,7 @@ impl GapKinds {
         GapKinds(gaps.iter().fold(0, |bits, gap| bits | bit(gap.component(), gap.grade())))
     }
 
-    /// Every kind that this release knows, the unmet ones first.
+    /// Returns every pair of component and grade that this release knows. The pairs with `Grade::Unmet` come first.
     pub(crate) fn all() -> impl Iterator<Item = (Component, Grade)> {
         [Grade::Unmet, Grade::Unknown]
             .into_iter()

@@ -38,8 +38,8 @@ impl From<Grade> for ForkReadiness {
     }
 }
 
-/// Formats the fork's date and the readiness for it. `begins` is the date that the beacon nodes have scheduled, and `missed` is an
-/// announced date that they have not. All times are Unix seconds.
+/// Formats the Gloas fork's date and the readiness for it. `begins` is the date that the beacon nodes have scheduled. `missed` is the
+/// publicly announced date, if the beacon nodes have failed to schedule it. All times are Unix seconds.
 pub fn fork_line(begins: Option<u64>, missed: Option<u64>, now: u64, readiness: ForkReadiness) -> String {
     let date = match (missed, begins) {
         (Some(announced), _) => format!("announced for {}", utc_minute(announced)),

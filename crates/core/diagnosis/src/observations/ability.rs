@@ -24,8 +24,9 @@ impl Observations {
 
     /// Returns whether the node could perform the duties of all `validators` in its lock if they were deposited now.
     ///
-    /// This differs from readiness in two ways. A missing key share or signer counts even before any duty is missed. And the startup wait
-    /// is ignored once the time is confirmed, because it then ends by itself before the chain can activate a validator.
+    /// This differs from readiness in two ways. A missing key share or signer counts even before any duty is missed. And the rollback
+    /// check's wait after startup is ignored once peers and the chain head have confirmed the node's clock. That wait then ends by itself
+    /// before the chain can activate a validator.
     ///
     /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. Until a validator is active, the
     /// node cannot see whether that client is running and has all key shares.
@@ -45,7 +46,8 @@ impl Observations {
             || (self.lacks_own_share(validators) && !is_loading && !may_client_sign && !self.has_signed)
     }
 
-    /// Returns true if a ready node still has a startup wait to finish, or has yet to prove that it can sign.
+    /// Returns true if the node may be unable to sign even though it reports ready. Either the rollback check still holds back some blocks
+    /// or attestations after startup, or the node relies on a validator client that has not signed anything yet.
     pub(crate) fn is_unproven(&self, validators: usize, now: Time, spec: &Spec) -> bool {
         let slot = spec.slot_at_ns(now.0);
         let epoch = spec.epoch_of(slot);
@@ -93,11 +95,11 @@ impl Observations {
         by_signer
     }
 
-    /// Returns the validators that no signer is signing for.
+    /// Returns the validators that nothing on this node is signing for.
     ///
-    /// A validator client does not report which key shares it has, so its validators count only after two epochs without a signature. If no
-    /// client can connect, a validator with duties counts as soon as all of the node's own signers have reported that they do not have its
-    /// share.
+    /// A validator client does not report which key shares it has, so a validator is normally included only after two epochs without a
+    /// signature. With the validator API off, a validator with duties is included as soon as all keystores and remote signers have reported
+    /// that they do not have its share.
     fn unsigned_keys(&self, epoch: Epoch) -> BTreeSet<GroupKey> {
         let mut keys = BTreeSet::from_iter(self.signing.unsigned(epoch));
         let are_all_shares_known = !self.has_validator_api && self.starting_signers == 0;

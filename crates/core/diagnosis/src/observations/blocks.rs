@@ -67,8 +67,8 @@ impl Observations {
         }
     }
 
-    /// Records whether a block request lost builder bids. If any of this node's beacon nodes queried all builders, the slot counts as
-    /// having lost none.
+    /// Records whether the block for `slot` was built without bids from some of the configured builders. If any of this node's beacon nodes
+    /// queried all builders, the slot counts as a success.
     pub fn note_bids(&mut self, slot: Slot, lost: Option<LostBids>) {
         let component = Component::Builders(self.builders.configured.clone());
         let latest = self.attempts.latest(&component, &Work::Bids);
@@ -77,8 +77,8 @@ impl Observations {
         }
     }
 
-    /// Records whether a block paid its fees. A block that pays in full clears earlier failures only for its own builder and for the node
-    /// that chose it.
+    /// Records whether a block paid its fees. If it paid in full, earlier fee failures are cleared for two components only: the block's
+    /// builder, and the node that chose the block.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
         let builder =
             builder.filter(|name| self.builders.configured.contains(name)).cloned().map(Component::Builder);

@@ -34,7 +34,7 @@ impl GloasResults {
         self.0.insert(test, None);
     }
 
-    /// Whether every test has run, and has found no gap.
+    /// Whether every Gloas readiness test has run and found no problem.
     pub fn have_all_passed(&self) -> bool {
         !self.0.is_empty() && self.0.values().all(|gaps| gaps.as_ref().is_some_and(Vec::is_empty))
     }

@@ -3,15 +3,15 @@
 use duty::Time;
 use eth::{Slot, Spec};
 
-/// The finding starts when this many of the latest 32 blocks were late, and clears below half as many. A few blocks are always late for the
-/// whole network.
+/// How many of the latest 32 blocks must have arrived late for the node to report late blocks. The report clears once fewer than half that
+/// many were late. A few blocks are always late for the whole network.
 const OFTEN_LATE: u32 = 16;
 
 /// Tracks which of the latest blocks arrived late, measured at whichever beacon node had them first.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
     latest: Slot,
-    /// One bit for each block, which is set if the block was late.
+    /// One bit for each of the latest 32 blocks, set if the block was late. The lowest bit is the newest block.
     late: u32,
     are_late: bool,
 }

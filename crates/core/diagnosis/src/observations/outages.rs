@@ -6,7 +6,8 @@ use std::collections::{BTreeSet, VecDeque};
 use duty::Time;
 use eth::{Slot, Spec};
 
-/// How many outages are kept. A duty that was missed in an earlier one is shown with the step at which it stopped.
+/// How many of the latest outages are remembered. If a duty was missed in an older outage, the cause shown is the step at which the duty
+/// stopped, not the outage.
 const KEPT: usize = 16;
 
 /// How many slots without enough working nodes are remembered. This is more than the duty history covers.
@@ -46,7 +47,7 @@ impl Outages {
         self.spans.front()?.1
     }
 
-    /// Returns true if there was no quorum for at least half of the slot. A shorter gap does not explain a missed duty.
+    /// Returns true if the cluster spent half of the slot or more without a quorum. A shorter outage does not explain a missed duty.
     pub(crate) fn covers(&self, slot: Slot, spec: &Spec) -> bool {
         let (start, length) = (spec.slot_start_ns(slot), spec.slot_duration_ns());
         let end = start.saturating_add(length);

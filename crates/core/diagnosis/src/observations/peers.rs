@@ -9,7 +9,8 @@ use wire::charon::{Ability, PeerInfo};
 
 use crate::gloas::GapKinds;
 
-/// How long one report can be delayed behind a later one. A report that seems even older shows that the peer's clock was set back.
+/// The maximum age difference between two `PeerInfo` reports from one peer that arrive out of order. If a report seems older than that, the
+/// peer's clock was set back.
 const MAX_REORDERING_NS: i64 = 10_000_000_000;
 
 /// The latest report and nickname of each peer. They are kept when the peer disconnects, because the disconnect event may arrive after the
@@ -53,7 +54,7 @@ pub(crate) struct PeerReport {
     pub(crate) last_fork_epoch: Option<Epoch>,
     /// The peer's components that are not known to be ready for Gloas.
     pub(crate) gloas_gaps: GapKinds,
-    /// The latest slot for which the peer's operator has dismissed a missing signature.
+    /// The latest slot in which the peer failed to sign, among the failures that its operator has since dismissed as fixed.
     pub(crate) repaired_slot: Option<Slot>,
     /// When the peer's process started, in Unix seconds by its own clock.
     pub(crate) started_s: u64,

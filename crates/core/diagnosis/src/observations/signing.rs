@@ -30,7 +30,7 @@ impl Attestations {
 }
 
 impl SigningCoverage {
-    /// Records attestations that are decided and permitted.
+    /// Records that the cluster has decided these validators' attestations for `epoch`, and that slashing protection allows signing them.
     pub fn permitted(&mut self, epoch: Epoch, validators: impl IntoIterator<Item = GroupKey>) {
         self.note(epoch, validators, false);
     }
@@ -47,7 +47,8 @@ impl SigningCoverage {
         }
     }
 
-    /// Returns the validators that had a permitted attestation in each of the two epochs before `epoch`, but signed neither.
+    /// Returns the validators that did not sign in either of the two epochs before `epoch`, although slashing protection allowed an
+    /// attestation in both.
     pub(crate) fn unsigned(&self, epoch: Epoch) -> Vec<GroupKey> {
         let Some(earlier) = epoch.0.checked_sub(2) else { return Vec::new() };
         let lacks = |known: &Attestations| (earlier..epoch.0).all(|epoch| known.is_unsigned(Epoch(epoch)));

@@ -38,7 +38,8 @@ struct Demands {
     full_kib: u64,
 }
 
-/// How blocks are sent between the nodes. The slower modes hold the names of the nodes that require them.
+/// How blocks are sent between the nodes. `FullBlocks` and `Charon` are slower than `Fast`, and their strings name the nodes that force the
+/// cluster to use them.
 enum Protocol {
     /// The node is not running, so its peers' software is unknown.
     Unknown,
@@ -66,7 +67,7 @@ pub(super) fn finding(member: &Member, spec: Option<&Spec>, now: u64) -> Finding
 }
 
 impl Demands {
-    /// The values for mainnet before Gloas.
+    /// The time budget and full block size on mainnet before Gloas.
     const USUAL: Demands = Demands { time: Duration::from_millis(2500), full_kib: FULL_KIB };
 
     fn at(now: u64, spec: &Spec) -> Demands {
@@ -83,7 +84,7 @@ impl Demands {
     }
 }
 
-/// Estimates whether a block is published in time. The estimate is two round trips plus the time to upload the copies for all peers.
+/// Estimates whether a block would be published in time. The estimate is two round trips plus the time to upload the block to every peer.
 fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {
     let Some(round_trip) = lines.round_trip else {
         return (

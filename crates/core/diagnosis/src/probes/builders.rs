@@ -20,13 +20,14 @@ pub struct Builders {
     pub is_on: bool,
     /// Whether the cluster's builder list has any entries.
     pub has_listed_builders: bool,
-    /// Whether the cluster or this operator has chosen the builders to use from Gloas on.
+    /// True if the builders for Gloas have been chosen: the cluster has agreed on a builder list, or this operator has configured their
+    /// own.
     pub is_settled: bool,
     /// The names of the builders that this operator configured but the node ignores.
     pub unused: Vec<String>,
     /// The builders that the node requests bids from.
     pub probed: Vec<ProbedBuilder>,
-    /// Whether it is too long before Gloas to verify the builders' keys on chain.
+    /// True if the builders' keys cannot be verified on chain yet. That becomes possible only shortly after the Gloas fork.
     pub is_before_keys: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Gloas readiness findings: the overall summary, plus those for the execution client and validator client, which have no other finding.
+//! Gloas readiness findings: the overall summary, and the findings for the execution client and the validator client. No other probe
+//! reports on those two components.
 
 use eth::Spec;
 

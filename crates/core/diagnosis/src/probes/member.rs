@@ -47,7 +47,7 @@ pub struct Member {
     pub running_node: Option<RunningNode>,
 }
 
-/// The slashing ledger, as a starting node would find it.
+/// The state in which a starting node would find the slashing protection database.
 pub enum Ledger {
     /// The ledger does not exist yet, and the first start can create it.
     ToBeCreated,
@@ -69,7 +69,7 @@ pub enum Confinement {
     Open {
         /// Why the sandbox is off.
         why: String,
-        /// Whether the sandbox is off by the operator's choice, or only temporarily.
+        /// True if this is expected: either the operator turned the sandbox off, or it is off only temporarily.
         is_meant: bool,
     },
     /// The node would refuse to start, with this message.
@@ -178,7 +178,8 @@ impl Member {
     }
 }
 
-/// Describes a cluster's fault tolerance. A stale beacon node stops its node, because a node never signs based on its peers' data alone.
+/// Describes a cluster's fault tolerance. The text adds that a node counts as offline if its only beacon node is down or out of sync,
+/// because a node never signs based on its peers' data alone.
 pub fn survival(nodes: usize, threshold: usize) -> String {
     format!(
         "{}. A node counts as offline if its only beacon node is down or out of sync. A second beacon node keeps it signing, so the \

@@ -162,8 +162,10 @@ impl RunningNode {
         findings
     }
 
-    /// Converts the node's own diagnosis into findings. They are failures only if the node cannot do its duties. Empty for a release that
-    /// reports no margin. `failing` names the beacon nodes whose probes already show a failure.
+    /// Converts the running node's own diagnosis into findings. They are failures only if the node cannot do its duties. `failing` names
+    /// the beacon nodes whose probes already show a failure.
+    ///
+    /// Returns nothing if the node's release is too old to report how many more node failures the cluster can tolerate.
     pub(super) fn verdict_findings(&self, failing: &[&str]) -> Vec<Finding> {
         let verdict = &self.status.verdict;
         let Some(is_working) = verdict.is_working else { return Vec::new() };

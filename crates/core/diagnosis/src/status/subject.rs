@@ -23,7 +23,7 @@ pub enum Subject {
     NotReady,
     /// The beacon nodes are on different sides of a chain split.
     Split,
-    /// The two-client rule keeps a node from attesting.
+    /// A node cannot attest because it requires two different clients per layer to agree on checkpoints (the two-client rule).
     TwoClientRule,
     /// The chain is not finalizing.
     Finality,
@@ -31,7 +31,7 @@ pub enum Subject {
     Stall,
     /// This node depends on a single peer or relay to reach a quorum.
     Relayed,
-    /// The other nodes depend on this node to reach a quorum.
+    /// The other nodes can reach a quorum only because this node forwards their messages.
     Relaying,
     /// No attestation has succeeded in recent epochs.
     Duties,

@@ -43,7 +43,7 @@ impl Topic {
         }
     }
 
-    /// Returns the row that shows a running node's finding about `subject`.
+    /// Returns the row of `phalanx check` that shows a running node's finding about `subject`.
     pub fn of(subject: Subject) -> Topic {
         use Subject::*;
 

@@ -9,7 +9,8 @@ use super::topic::Topic;
 use crate::step::Step;
 use crate::words::sentence;
 
-/// The overall diagnosis: whether the validators are safe and earning. The first release reports only `level`, `title` and `detail`.
+/// The overall diagnosis: whether the validators are safe and earning. A node that runs release 0.1.0 sends only `level`, `title` and
+/// `detail`, so the other fields get their defaults.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Verdict {
@@ -23,7 +24,8 @@ pub struct Verdict {
     pub facts: Vec<String>,
     /// The help texts, most urgent first. Commands from earlier releases show these instead of the findings.
     pub advice: Vec<String>,
-    /// A one-line summary of the validators and their attestations, shown by commands from the first releases.
+    /// A one-line summary of the validators and their attestations. The CLI of the earliest releases displays this field when it queries
+    /// the node.
     pub detail: String,
     /// Whether this node is ready, and has enough peers to do its duties.
     pub is_working: Option<bool>,
@@ -40,7 +42,8 @@ pub struct Verdict {
     pub problems: Vec<Finding>,
     /// Pending operator actions that are not faults, such as an approval or a backup. `None` up to release 0.5.0.
     pub tasks: Option<Vec<Finding>>,
-    /// The Gloas readiness, which the last line of `facts` describes. Releases up to 0.6.0 do not report it, and count as untested.
+    /// The readiness for the Gloas fork. The last entry of `facts` gives the same information as text. A node that runs 0.6.0 or earlier
+    /// does not send this field, and counts as untested.
     pub gloas: crate::gloas::ForkReadiness,
     /// The Gloas fork's date and readiness, formatted for display. `None` up to release 0.7.0.
     pub gloas_text: Option<String>,
@@ -77,7 +80,8 @@ impl Verdict {
     }
 }
 
-/// Counts the nodes that can sign. They are called "online" only if all the others are offline.
+/// Formats how many nodes can sign, such as "3 of 4 nodes online". The text says "working" instead of "online" if some node is reachable
+/// but cannot sign.
 pub(crate) fn node_count(nodes: &[NodeVerdict]) -> String {
     use NodeState::{Able, Disconnected, Silent, Starting};
 
@@ -110,22 +114,26 @@ pub struct Finding {
     /// The next step as a value that code can match on.
     #[serde(skip)]
     pub action: Step,
-    /// The slot of the failure, if the node remembers it until a later attempt succeeds or the operator dismisses it.
+    /// The slot of the failure, if this finding is about a past failure. The node keeps such a finding until a later attempt succeeds or
+    /// the operator dismisses it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_slot: Option<Slot>,
-    /// What follows the title in an alert: the cause, unless the title names it, and the step.
+    /// The text that follows the title in an alert: the cause, then what the operator should do. The cause is omitted if the title already
+    /// names it.
     #[serde(rename = "remedy")]
     pub help: String,
-    /// Whether another finding's step also resolves this one.
+    /// True if the fix advised by another finding also resolves this one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_symptom: bool,
-    /// When the node first saw the problem, in Unix seconds. `None` for a task, for a remembered failure, and up to release 0.7.0.
+    /// When the node first saw the problem, in Unix seconds. `None` for a pending operator action such as an approval, for a past failure
+    /// (see `failed_slot`), and if the node runs release 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since_s: Option<u64>,
     /// The row of `phalanx check` that shows the finding.
     #[serde(skip)]
     pub topic: Topic,
-    /// A short summary for the finding's row in `phalanx check`, shown if all is well. Empty if not worth mentioning.
+    /// A short status text that `phalanx check` shows in this finding's row when the row has no problem. Empty if there is nothing worth
+    /// mentioning.
     #[serde(skip)]
     pub brief: String,
 }
@@ -162,7 +170,8 @@ impl Finding {
         self
     }
 
-    /// Marks the finding as a remembered failure from `slot`, and appends the command that dismisses it to the step.
+    /// Marks the finding as being about a past failure in `slot`. Also extends the finding's advice with the command that dismisses the
+    /// failure.
     pub(crate) fn remembered_from(mut self, slot: Slot) -> Finding {
         self.failed_slot = Some(slot);
         self.replace_step(format!(
@@ -231,7 +240,7 @@ pub struct Margin {
     pub starting: usize,
     /// The number of nodes needed for a signature.
     pub needed: usize,
-    /// A human-readable summary of the margin.
+    /// A human-readable summary of how many more node failures the cluster can tolerate.
     pub text: String,
 }
 

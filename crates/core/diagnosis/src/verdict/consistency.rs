@@ -10,7 +10,8 @@ use crate::samples::{fail, healthy, restart, tally};
 use crate::status::Restart;
 use crate::validator_status::Stage;
 
-/// Each row lists the alternative values of one fact. The first alternative changes nothing.
+/// The variations that the test combines. Each row holds alternative ways to modify one aspect of `Facts`. The first entry in each row
+/// changes nothing.
 const CHOICES: [&[fn(&mut Facts)]; 7] = [
     &[
         |_| {},

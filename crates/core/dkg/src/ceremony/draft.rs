@@ -14,7 +14,7 @@ use crate::{Failure, Plan, SignedObject};
 pub(super) struct LockDraft {
     /// The keys of all validators in the lock: first the existing validators, then the new validators.
     keys: Vec<Keys>,
-    /// How many entries at the start of `keys` are unchanged by this ceremony.
+    /// The number of existing validators whose keys this ceremony leaves unchanged. They come first in `keys`.
     existing_count: usize,
     /// The deposit and registration messages of each new validator.
     messages: Vec<ActivationMessages>,
@@ -78,7 +78,7 @@ impl LockDraft {
         (0..amount_count).map(SignedObject::Deposits)
     }
 
-    /// Returns each object that the new validators sign, with its signing roots. The registrations come last.
+    /// Returns what the new validators must sign, with the signing roots: the deposits for each amount, and then the builder registrations.
     pub(super) fn objects_with_roots(&self, plan: &Plan) -> Vec<(SignedObject, Vec<Root>)> {
         let objects = self.deposits().chain([SignedObject::Registrations]);
         objects.map(|object| (object, self.roots(plan, object))).collect()

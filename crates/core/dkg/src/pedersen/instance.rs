@@ -107,7 +107,8 @@ impl Instance {
         Ok(())
     }
 
-    /// Checks and stores a peer's message, unless all operators have already completed this validator.
+    /// Checks and stores a peer's message. Ignores the message if all operators have already finished the protocol for this instance's
+    /// validator.
     pub(super) fn take(
         &mut self,
         plan: &Plan,

@@ -27,12 +27,14 @@ pub(crate) struct Request {
     pub(crate) tries: u8,
     /// When the request ended. `None` while it is in flight.
     pub(crate) ended_at: Option<Time>,
-    /// The beacon node's latest response in this fan-out. It stays usable while a later request is in flight, and if that request fails.
+    /// The beacon node's latest response since the beacon nodes were last queried in parallel (the current fan-out). A later request does
+    /// not discard this response while in flight, or by failing.
     pub(crate) response: Option<(Value, FetchInfo)>,
 }
 
 impl FanOut {
-    /// Starts a new fan-out. Requests that are still in flight are not repeated, and their responses count towards it.
+    /// Starts a new fan-out, in which several beacon nodes are queried in parallel for the duty's value. Requests that are still in flight
+    /// are not repeated, and their responses count towards the new fan-out.
     pub(crate) fn open(&mut self, now: Time) {
         self.since = Some(now);
         self.forget_responses();
@@ -77,7 +79,7 @@ impl FanOut {
         self.request(source)?.response.as_ref()
     }
 
-    /// Ends the fan-out, and returns the response from `source`.
+    /// Ends the parallel query of the beacon nodes, and returns the response from `source`. The other responses are discarded.
     pub(crate) fn choose(&mut self, source: BeaconNodeId) -> Option<(Value, FetchInfo)> {
         let response = self.requests.get_mut(&source)?.response.take();
         self.close();

@@ -7,11 +7,11 @@ use qbft::{Hash, PeerIndex, Time};
 /// How many times a node requests one value from each peer. A peer may have voted for a value before it had the value itself.
 const PASSES: u8 = 3;
 
-/// The delay before the next pass, after no peer has returned the value.
+/// How long to wait before requesting a missing consensus value again, after every peer was asked in turn and none returned it.
 const BETWEEN_PASSES_MS: i64 = 1_000;
 
-/// A peer that requests one value this many times is reported as flooding. An honest peer searches once before the decision and once after
-/// it, and its requests may arrive twice after a reconnection.
+/// A peer that requests one value this many times is reported as flooding. An honest peer sends up to `PASSES` requests before the decision
+/// and as many after it, and its requests may arrive twice after a reconnection.
 const TOO_MANY: u8 = 8 * PASSES;
 
 /// The value requests of one consensus instance. Both maps are bounded by the number of values that the instance's votes may refer to.
@@ -24,9 +24,9 @@ pub(crate) struct ValueRequests {
 
 #[derive(Debug, Default)]
 struct Wanted {
-    /// When to request the value from the next peer. `None` once all passes are over.
+    /// When to request this missing consensus value from the next peer. `None` once the peers have each been asked `PASSES` times.
     retry_at: Option<Time>,
-    /// The peers from which the value was requested in the current pass.
+    /// The peers that have been asked for the missing value in the current pass. A pass asks each peer once, in turn.
     requested: Vec<PeerIndex>,
     passes: u8,
 }
@@ -65,19 +65,21 @@ impl ValueRequests {
         self.wanted.retain(|hash, _| keep(hash));
     }
 
-    /// Stops fetching all values except the decided one. If a full pass has already failed to fetch that value, its search may restart,
-    /// because f + 1 honest nodes have it now.
+    /// Stops fetching all values except the decided one. If every peer has already been asked for that value without success, its fetch
+    /// state is dropped too, so that fetching can start over. After a decision, f + 1 honest nodes have the value.
     pub(crate) fn keep_only(&mut self, decided: Hash) {
         self.wanted.retain(|hash, wanted| *hash == decided && wanted.passes == 0);
     }
 
-    /// Returns the values that are in their first pass over the peers, each with the peers whose response is overdue.
+    /// Returns each missing value with the peers whose response to a request for it is overdue. Omits values for which the first pass,
+    /// which asks each peer once, has already ended.
     pub(crate) fn overdue(&self) -> impl Iterator<Item = (Hash, &[PeerIndex])> {
         let first = self.wanted.iter().filter(|(_, wanted)| wanted.passes == 0);
         first.filter_map(|(hash, wanted)| Some((*hash, wanted.requested.split_last()?.1)))
     }
 
-    /// Brings the first request for each value forward to `now`, because the values did not arrive by waiting.
+    /// Makes the first request for each missing value due at `now`. Call this when there is no point in waiting any longer for the values
+    /// to arrive unrequested.
     pub(crate) fn hurry(&mut self, now: Time) {
         for wanted in
             self.wanted.values_mut().filter(|wanted| wanted.requested.is_empty() && wanted.passes == 0)
@@ -86,13 +88,14 @@ impl ValueRequests {
         }
     }
 
-    /// Returns the values for which a request to the next peer is due.
+    /// Returns the hashes of the missing values that should be requested from another peer now.
     pub(crate) fn due(&self, now: Time) -> Vec<Hash> {
         let is_due = |wanted: &Wanted| wanted.retry_at.is_some_and(|at| at <= now);
         self.wanted.iter().filter(|(_, wanted)| is_due(wanted)).map(|(hash, _)| *hash).collect()
     }
 
-    /// Chooses the first candidate that has not been queried in this pass. The request to the next candidate is due at `again_at`.
+    /// Chooses the peer to ask next for the missing value `hash`: the first of `candidates` that has not been asked in the current pass
+    /// over the peers. The request to the following peer is due at `again_at`.
     pub(crate) fn search(
         &mut self,
         hash: &Hash,

@@ -2,14 +2,17 @@
 
 use qbft::{Hash, Round, Time};
 
-/// The maximum number of times that the timeout doubles. By then, even a slow round timer ends the rounds sooner.
+/// The maximum number of times that the timeout for skipping a round doubles. A longer timeout would have no effect, because even the slow
+/// QBFT round timer would end the round first.
 const MOST_DOUBLINGS: u32 = 10;
 
 /// Tracks how long a node waits in each round of one consensus instance before it requests to skip the round.
 #[derive(Debug)]
 pub(crate) struct RoundTimeout {
-    /// Whether this node requests round skips. Once set, it stays set for the instance: after skipped rounds the regular round timer's
-    /// deadline is far off, and a peer must not be able to make the cluster wait for it by posing as Charon-only.
+    /// Whether this node asks its peers to skip rounds that time out.
+    ///
+    /// Once set, this stays set for the instance. After rounds were skipped, the current round's regular deadline is far in the future. If
+    /// skipping could be turned off, a peer could make the cluster wait for that deadline by claiming to speak only Charon's protocol.
     pub(crate) is_on: bool,
     /// When to check again whether the timeout has expired.
     pub(crate) check_at: Option<Time>,
@@ -36,7 +39,7 @@ impl RoundTimeout {
         self.progress.get_or_insert(((round, proposal), now)).1
     }
 
-    /// Returns when the timeout started in `round`, if that is the latest round.
+    /// Returns when the current timeout started, or `None` if that timeout does not belong to `round`.
     pub(crate) fn waiting_since(&self, round: Round) -> Option<Time> {
         self.progress.filter(|((latest, _), _)| *latest == round).map(|(_, since)| since)
     }
@@ -54,18 +57,20 @@ impl RoundTimeout {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
-    /// Records that the QBFT timer has ended a round. A running timeout counts as expired, because it could otherwise never grow beyond the
-    /// timer's round length.
+    /// Records that the QBFT timer ended a round. If the skip timeout was still running, it counts as expired. The timeout doubles only
+    /// after expiries, so it could otherwise never grow beyond the QBFT round length.
     pub(crate) fn outlast_round(&mut self) {
         if self.check_at.take().is_some() {
             self.run_out();
         }
     }
 
-    /// Returns the number of timeout doublings that the next instance starts with, after a round that reached a decision in `took_ns`.
+    /// Returns the number of timeout doublings that the next instance starts with. `first_ns` is the base timeout, and `took_ns` is how
+    /// long the deciding round took.
     ///
-    /// The result is what this round needed, so an outage does not raise it, and one quick round removes only one doubling. It never
-    /// exceeds this instance's doublings, so a Byzantine leader cannot raise it by delaying its round to the last moment.
+    /// The result is the fewest doublings that cover `took_ns`, so rounds lost to an outage do not raise it. It is at most one below the
+    /// number that this instance started with. It never exceeds this instance's current number, so a Byzantine leader cannot raise it by
+    /// delaying its round to the last moment.
     pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
         let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
         (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())

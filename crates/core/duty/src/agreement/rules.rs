@@ -5,7 +5,8 @@ use qbft::{Extra, LeaderOrder, Role, Round, Time, Timer};
 use crate::window::Window;
 use crate::{Duty, DutyKind};
 
-/// The time allowed for honest differences between beacon nodes to resolve, for each of f + 1 leaders.
+/// The minimum time per leader for honest differences between beacon nodes to resolve. Validation stays strict for at least f + 1 times
+/// this long.
 const GRACE_PERIOD_MS: u64 = 1_000;
 
 /// The consensus configuration: who leads each round, when rounds end, and how values are sent between nodes.
@@ -19,7 +20,8 @@ pub struct ConsensusRules {
     pub block_extra: Extra,
     /// The newest protocol that this node supports.
     pub protocol: Protocol,
-    /// Whether this node's validator client signs only full blocks. No node blinds a block while this one is connected.
+    /// Whether this node's validator client signs only full blocks. If so, no node in the cluster blinds a block while this node is
+    /// connected.
     pub needs_full_blocks: bool,
 }
 
@@ -55,22 +57,25 @@ impl ConsensusRules {
     }
 }
 
-/// Returns the number of rounds in which values are validated under the strict rules: one round for each of f + 1 leaders, and at least f +
-/// 1 seconds, because beacon nodes do not catch up faster when rounds are shorter.
+/// Returns the number of rounds before validation may start to tolerate honest differences between beacon nodes. This is f + 1 rounds, one
+/// per leader. If rounds are shorter than a second, it is enough rounds to fill f + 1 seconds, because beacon nodes do not catch up faster
+/// when rounds are shorter.
 pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     let leaders = qbft::faults(config.peers) as u64 + 1;
     leaders.max((leaders * GRACE_PERIOD_MS).div_ceil(config.timer.round_ms.max(1).into()))
 }
 
-/// Returns when the strict validation rules end if rounds can be skipped: when the timer would end the last of the [`strict_rounds`].
+/// Returns the timer's deadline for the last of the [`strict_rounds`]. Validation stays strict until then, even if those rounds are
+/// skipped.
 pub(super) fn strict_until(config: &qbft::Config) -> Time {
     config.timer.deadline(Round::new(strict_rounds(config)).unwrap_or(Round::FIRST), false)
 }
 
-/// Returns the minimum time that must be left in a round, once a quorum has entered it, for the round to count as its leader's turn.
+/// Returns the minimum time that must be left in a round, once a quorum has entered it, for the leader to have had a fair chance to
+/// propose.
 ///
-/// Deadlines are absolute, so a doubled round uses up the time of the following rounds, whose leaders get no turn. The first round with any
-/// time left has at least half a round, and this bound is just below that.
+/// A proposal doubles its round's timer. Deadlines are absolute, so this uses up the time of the following rounds, whose leaders get no
+/// chance. The first round with any time left has at least half a round length, so this bound is slightly less than half.
 pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
     i64::from(config.timer.round_ms) * 2 / 5
 }

@@ -6,8 +6,8 @@ use qbft::{Hash, Kind, Message, PeerIndex};
 
 use crate::{DutyFault, Reason, Value};
 
-/// The maximum total size of the values that one peer may introduce in undecided duties: two messages of the largest size. An honest peer
-/// needs more only if its blocks take many megabytes and no duty is decided.
+/// The quota, in bytes, for the consensus values whose hashes one peer was the first to sign, summed over all undecided duties. It fits two
+/// messages of the maximum size. An honest peer would exceed it only with blocks of many megabytes while no duty is being decided.
 pub const MOST_NAMED_BYTES: usize = 2 * qbft::limits::MAX_BYTES;
 
 /// A peer that has introduced too many or too large values, and the limit that it exceeded.
@@ -17,7 +17,8 @@ pub(crate) type Excess = (PeerIndex, DutyFault);
 #[derive(Debug)]
 pub(crate) struct ValueStore {
     entries: BTreeMap<Hash, Entry>,
-    /// The number and size of the values that each peer has introduced, so that no peer can exhaust memory.
+    /// For each peer, the number and total size of the values whose hashes it was the first to sign. Both are limited, so that no peer can
+    /// exhaust memory.
     named: BTreeMap<PeerIndex, Named>,
     peers: usize,
 }
@@ -29,13 +30,15 @@ struct Entry {
     status: ValueStatus,
     /// The nodes that have proposed the value or voted for it.
     supporters: BTreeSet<PeerIndex>,
-    /// The peers that delivered a message referring to the value while the value was missing, in order of arrival.
+    /// The peers that delivered a message with this entry's hash before this node had the value itself, in order of arrival.
     senders: Vec<PeerIndex>,
-    /// The peer that first signed the missing value's hash. The value counts against this peer's quota when it arrives.
+    /// The first peer that signed this entry's hash before this node had the value itself. The value counts against that peer's quota when
+    /// it arrives.
     namer: Option<PeerIndex>,
     /// The first leader that this node saw propose the value. QBFT may require later leaders to propose it again.
     proposer: Option<PeerIndex>,
-    /// Whether a quorum had prepared the value before this node saw a leader propose it.
+    /// True if a quorum had already prepared the value when this node first saw it proposed. The leader in `proposer` may then only have
+    /// re-proposed another leader's choice.
     is_inherited: bool,
 }
 
@@ -67,11 +70,11 @@ impl ValueStore {
         ValueStore { entries: BTreeMap::new(), named: BTreeMap::new(), peers }
     }
 
-    /// Stores each of `values` for which `namer` returns the peer that signed its hash. `spent` holds the bytes already charged to each
-    /// peer across all duties.
+    /// Stores the values attached to a message. `namer` returns the peer that signed a given hash, and a value without such a peer is
+    /// ignored. `spent` holds each peer's quota usage across all duties, in bytes.
     ///
-    /// A value is charged to the peer that signed its hash. The message's sender can attach any values, and must not be able to use up an
-    /// honest peer's quota.
+    /// A value counts against the quota of the peer that signed its hash. The message's sender can attach any values, and must not be able
+    /// to use up an honest peer's quota.
     pub(crate) fn keep(
         &mut self,
         values: Vec<Value>,
@@ -120,8 +123,9 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Whether the peer has introduced twice as many values as there are peers. An honest peer introduces one value per round, and that
-    /// many rounds pass only if Byzantine peers lead them in turn.
+    /// Whether `signer` has reached its limit of new values in this instance, which is twice the number of peers. An honest peer introduces
+    /// one value per round, so it would need that many rounds to reach the limit. An instance lasts that long only if Byzantine peers lead
+    /// the rounds in turn.
     fn has_named_too_many(&self, signer: PeerIndex) -> bool {
         self.named.get(&signer).is_some_and(|named| named.values >= 2 * self.peers)
     }
@@ -146,7 +150,8 @@ impl ValueStore {
         self.entries.get(hash).iter().flat_map(|entry| &entry.senders).copied().collect()
     }
 
-    /// Returns the peer that first signed the hash of a value while the value was missing.
+    /// Returns the first peer that signed `hash` before this node had the value itself. The value counts against that peer's quota when it
+    /// arrives.
     pub(crate) fn namer(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash)?.namer
     }
@@ -162,7 +167,8 @@ impl ValueStore {
         self.entries.get(hash)?.proposer
     }
 
-    /// Returns the leader that chose the value. `None` if this node has only seen leaders that were required to propose it again.
+    /// Returns the leader that originally chose the value. QBFT requires later leaders to re-propose a prepared value, so this is `None` if
+    /// this node has only seen such re-proposals.
     pub(crate) fn author(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash).filter(|entry| !entry.is_inherited)?.proposer
     }
@@ -216,7 +222,7 @@ impl ValueStore {
         self.named.clear();
     }
 
-    /// Returns the total size of the values charged to each peer.
+    /// Returns how many bytes of each peer's quota the stored values use.
     pub(crate) fn named_bytes(&self) -> impl Iterator<Item = (PeerIndex, usize)> {
         self.named.iter().map(|(peer, named)| (*peer, named.bytes))
     }
@@ -251,7 +257,8 @@ impl ValueStore {
         self.entries.iter().filter(|(_, entry)| entry.is_open()).map(|(hash, _)| *hash).collect()
     }
 
-    /// Returns the value, if it has arrived and needs to be validated again.
+    /// Returns the value if it has arrived, and its validation is waiting for information or ended in a temporary rejection. Such a value
+    /// must be validated again.
     pub(crate) fn get_open(&self, hash: &Hash) -> Option<&Value> {
         self.entries.get(hash).filter(|entry| entry.is_open())?.value.as_ref()
     }
@@ -267,8 +274,8 @@ impl Entry {
     }
 }
 
-/// Whether a rejection for this reason may be lifted at the next check, because it depends on this node's knowledge and not only on the
-/// value.
+/// Whether a value that was rejected for `reason` may pass when it is validated again. These reasons depend on what this node knows at the
+/// time, and not only on the value.
 fn is_temporary(reason: Reason) -> bool {
     matches!(
         reason,
@@ -293,8 +300,11 @@ fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
     std::iter::once(message).chain(&message.justification)
 }
 
-/// Whether the message's signer put a hash in a field that its vote does not use, in the message or its justification. No honest node does
-/// this. Charon-only peers get a message only with all its values, so they would miss every justification that contains such a vote.
+/// Whether the message's signer put a hash in a field that the vote's kind does not use, in the message or its justification. No honest
+/// node does this.
+///
+/// A message is sent to a Charon-only peer only if the values of all its hashes can be attached. So those peers would miss every
+/// justification that contains such a vote.
 pub(crate) fn signer_names_stray_value(message: &Message) -> bool {
     with_justification(message).any(|vote| vote.source == message.source && has_stray_hash(vote))
 }
@@ -318,7 +328,7 @@ fn names(message: &Message) -> impl Iterator<Item = (PeerIndex, Hash)> {
     with_justification(message).flat_map(|vote| hashes(vote).map(|hash| (vote.source, hash)))
 }
 
-/// The hashes in a message, without its justification.
+/// Returns the value hashes in the message itself. Hashes in the message's justification are not included.
 fn hashes(message: &Message) -> impl Iterator<Item = Hash> {
     let named = [message.value, message.prepared_value].into_iter().flatten();
     named.filter(|hash| *hash != Hash::ZERO)

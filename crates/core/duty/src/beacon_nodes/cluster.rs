@@ -13,17 +13,18 @@ use crate::BeaconNodeId;
 /// an epoch makes them differ for one slot.
 const SPLIT_SLOTS: u8 = 2;
 
-/// How many checkpoints confirmed by two clients are remembered. The reports advance while the previous epoch's duties are still open.
+/// How many checkpoint pairs are remembered after they satisfied the two-client rule (two different clients per layer agree on them). Nodes
+/// already report the next epoch's checkpoints while the previous epoch's duties are still open.
 const REMEMBERED: usize = 4;
 
 /// One side of a chain split: the nodes and beacon nodes that report the same checkpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Side {
-    /// The source and target checkpoints on this side.
+    /// The source and target checkpoints that this side of the chain split reports.
     pub checkpoints: Checkpoints,
-    /// The nodes whose beacon nodes together confirm this side's checkpoints.
+    /// The cluster nodes on this side of the chain split. Each node's beacon nodes have voted for `checkpoints` as a group.
     pub nodes: Vec<PeerIndex>,
-    /// The beacon nodes that report this side's checkpoints, each with the node that it belongs to.
+    /// The beacon nodes on this side of the chain split, each with the cluster node that it belongs to.
     pub endpoints: Vec<(PeerIndex, BeaconNodeId)>,
 }
 
@@ -35,7 +36,8 @@ pub(crate) struct ClusterBeaconNodes {
     earlier_heads: Vec<Option<Slot>>,
     diverse: VecDeque<Checkpoints>,
     split: Vec<Side>,
-    /// The number of consecutive slots in which the reports have disagreed with `split` about whether a split exists.
+    /// For how many consecutive slots the reports have contradicted the `split` field, by showing a chain split while none is recorded, or
+    /// the reverse. This debounces the start and end of a split.
     doubts: u8,
 }
 
@@ -86,7 +88,8 @@ impl ClusterBeaconNodes {
         self.diverse.contains(&checkpoints) || are_diverse(confirming.map(|endpoint| endpoint.clients))
     }
 
-    /// Like `is_diverse`, but remembers a positive result, so that it still holds after the reports have advanced.
+    /// Returns whether two different consensus clients and two different execution clients have reported these checkpoints. A positive
+    /// result is cached, so that it still holds after the nodes have moved on to reporting newer checkpoints.
     pub(crate) fn remember_if_diverse(&mut self, checkpoints: Checkpoints) -> bool {
         let is_diverse = self.is_diverse(checkpoints);
         if is_diverse && !self.diverse.contains(&checkpoints) {
@@ -102,8 +105,8 @@ impl ClusterBeaconNodes {
         reached_by_more_than(qbft::faults(self.reports.len()), heads)
     }
 
-    /// Returns the latest slot before `present` that enough peers' heads have reached for every quorum to include one of those peers. The
-    /// current slot is excluded, because its block may still be in transit to this node, after any number of empty slots.
+    /// Returns the latest slot before `present` that at least one peer in every possible quorum has reached with its head. `present` itself
+    /// is excluded, because its block may still be in transit to this node, after any number of empty slots.
     pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex, present: Slot) -> Option<Slot> {
         let before =
             |(head, earlier)| [Some(head), earlier].into_iter().flatten().find(|slot| *slot < present);
@@ -123,7 +126,7 @@ impl ClusterBeaconNodes {
         &self.split
     }
 
-    /// Whether the two nodes are on different sides of a split.
+    /// Whether the two nodes are on different sides of a chain split, meaning that their beacon nodes confirm different checkpoints.
     pub(crate) fn are_split(&self, one: PeerIndex, other: PeerIndex) -> bool {
         let side_of = |node: PeerIndex| self.split.iter().position(|side| side.nodes.contains(&node));
         side_of(one).zip(side_of(other)).is_some_and(|(one, other)| one != other)

@@ -3,10 +3,12 @@
 /// The number of consecutive good slots after which a beacon node is healthy again, unless it has relapsed recently.
 const FIRST_PROBATION: u32 = 2;
 
-/// The maximum number of good slots required of a beacon node that keeps relapsing.
+/// The maximum number of consecutive good slots that a beacon node needs to count as healthy again. The number needed doubles each time the
+/// beacon node fails again after a recovery.
 const LONGEST_PROBATION: u32 = 32;
 
-/// The number of consecutive healthy slots after which earlier relapses are forgotten.
+/// After this many consecutive healthy slots, a beacon node's earlier failures are forgotten, and its next recovery needs only
+/// `FIRST_PROBATION` good slots.
 const FORGIVEN_AFTER: u32 = 64;
 
 /// The number of consecutive slots in which a different problem must be seen before it replaces the current one.
@@ -66,7 +68,7 @@ impl Condition {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Steady {
     pub(super) condition: Condition,
-    /// The latest observation.
+    /// The beacon node's condition in the latest slot, before debouncing.
     pub(super) seen: Condition,
     /// The number of consecutive slots with the same observation.
     streak: u32,
@@ -88,7 +90,8 @@ impl Steady {
         }
     }
 
-    /// Records one slot's observation. A problem counts once it has been seen in two of the last four slots.
+    /// Records the condition seen in one slot. A healthy beacon node's `condition` changes only once a problem has been seen in two of the
+    /// last four slots.
     pub(super) fn observe(&mut self, seen: Condition) {
         self.streak = if seen == self.seen { self.streak.saturating_add(1) } else { 1 };
         self.seen = seen;

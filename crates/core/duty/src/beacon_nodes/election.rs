@@ -1,4 +1,4 @@
-//! Elects the value that several beacon nodes confirm together, by a vote among them.
+//! Takes a vote among a node's beacon nodes to settle what they report as a group, such as the checkpoints or the head.
 
 use std::cmp::Reverse;
 
@@ -18,8 +18,9 @@ pub(super) struct Ballot<T> {
 
 /// Returns the winning choice, if no pending response can still change it. The ballots must be in the configured order.
 ///
-/// Only the highest-priority role that has a ballot votes. The choice with the most votes wins, and a tie goes to the first configured
-/// beacon node that is not stalled. If `quorum` is set, at least that many beacon nodes of any role must also have made the choice.
+/// Only the ballots of the highest-priority role present are counted. The choice with the most votes wins. A tie goes to the first
+/// configured beacon node whose `is_stalled` is false. If `quorum` is set, at least that many beacon nodes of any role must also have made
+/// the winning choice.
 pub(super) fn elect<T: Copy + Eq>(ballots: &[Ballot<T>], quorum: Option<u8>) -> Option<T> {
     let standing = |ballot: &Ballot<T>| (ballot.lacks_execution, ballot.role);
     let first = ballots.iter().map(standing).min()?;

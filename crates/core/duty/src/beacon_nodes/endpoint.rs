@@ -11,13 +11,16 @@ use super::report::{Checkpoints, Role, SyncStatus};
 use crate::window::Window;
 use crate::{BeaconNodeId, Head};
 
-/// How many announced heads are remembered. A beacon node that is further behind than this returns no attestation data.
+/// How many announced heads are remembered per beacon node. More are not needed, because a beacon node that is further behind than this
+/// does not serve attestation data.
 const REMEMBERED_HEADS: usize = 64;
 
-/// For this many slots, attestation data, a block or any other response counts as recent.
+/// For how many slots a beacon node's attestation data, announced block or other response counts as recent. This decides whether a failing
+/// beacon node keeps its vote on checkpoints, and whether a head was announced on time.
 const GRACE_SLOTS: u64 = 2;
 
-/// For this many epochs, a block is evidence that its beacon node follows a live fork.
+/// The maximum age, in epochs, of a block that is used to detect a fork between beacon nodes. An older block does not show that its fork is
+/// still growing.
 const FORK_EPOCHS: u64 = 2;
 
 /// Everything that this node has observed about one of its beacon nodes.
@@ -33,8 +36,8 @@ pub(super) struct Endpoint {
     pub(super) status: Option<SyncStatus>,
     /// Whether the latest request for the sync status has failed.
     pub(super) has_no_status: bool,
-    /// Whether the latest sync status, and the previous one if any, reported an unverified head or an offline execution client. Under
-    /// Gloas, a healthy beacon node may be optimistic for a moment in each slot.
+    /// True if the last two sync statuses both reported an unverified head or an offline execution client. If there has been only one
+    /// status, that one decides. Two are needed because under Gloas a healthy beacon node may be optimistic for a moment in each slot.
     pub(super) keeps_lacking_execution: bool,
     /// The beacon node's latest attestation data for the current and the previous epoch.
     votes: BTreeMap<Epoch, AttestationData>,
@@ -59,7 +62,7 @@ pub(super) struct Endpoint {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tip {
     pub(super) root: Root,
-    /// One bit for each other beacon node that has had this block in its chain.
+    /// A bit set of the node's other beacon nodes that have also had the block `root` in their chain.
     sharers: u64,
     /// The block's slot, if the block was announced while it was still recent. A beacon node that is catching up announces old heads.
     timely_slot: Option<Slot>,
@@ -228,8 +231,10 @@ impl Endpoint {
         self.votes.get(&epoch)
     }
 
-    /// Returns the checkpoints that the beacon node would report for `epoch` now. They differ from its attestation data if it verified the
-    /// epoch's first block only afterwards, because some beacon nodes repeat their first attestation data for the rest of the slot.
+    /// Returns the checkpoints that the beacon node would report for `epoch` now.
+    ///
+    /// Its stored attestation data has an outdated target if the beacon node verified the epoch's first block after producing that data.
+    /// Some beacon nodes repeat their first attestation data for the rest of the slot, so the target is corrected from the announced heads.
     pub(super) fn present_checkpoints(&self, epoch: Epoch, window: &Window) -> Option<Checkpoints> {
         let vote = self.vote(epoch)?;
         let first_slot = window.spec().first_slot(epoch);
@@ -242,8 +247,8 @@ impl Endpoint {
         Some(Checkpoints { source: vote.source, target: Checkpoint { epoch, root } })
     }
 
-    /// Whether the block was the beacon node's verified head before the epoch's first block, so that it would have been chosen as the
-    /// target.
+    /// Whether the beacon node announced `target.root` as a verified head, with a slot before `target.epoch`. The beacon node would then
+    /// have used that block as the target until the epoch's first block arrived.
     pub(super) fn had_as_target(&self, target: Checkpoint, window: &Window) -> bool {
         let first_slot = window.spec().first_slot(target.epoch);
         self.announced(target.root).is_some_and(|head| head.slot < first_slot && !head.is_optimistic)
@@ -275,9 +280,10 @@ impl Endpoint {
                 || is_within_timeout(self.last_response_at, now, window))
     }
 
-    /// Whether the beacon node gets a vote on the epoch's checkpoints. A beacon node that is still alive keeps its vote through errors,
-    /// briefly or for as long as `insists` returns true: a client that rightly stays on a fork with few blocks reports that it is syncing,
-    /// and rejects requests.
+    /// Whether the beacon node gets a vote on the epoch's checkpoints.
+    ///
+    /// A beacon node that is alive but returns errors keeps its vote for a short time. It keeps the vote for longer while `insists` returns
+    /// true. The reason is that a client that rightly stays on a fork with few blocks reports that it is syncing, and rejects requests.
     pub(super) fn counts(
         &self,
         epoch: Epoch,
@@ -296,9 +302,11 @@ impl Endpoint {
             || (is_recently(self.last_response_at) && insists())
     }
 
-    /// Whether this beacon node has a recent verified block that `other` has skipped. Without an event for such a block, its reported head
-    /// slot reveals one if `other` has announced blocks around that slot but none in it. `in_doubt` is the result if no events were being
-    /// received from `other` at the time.
+    /// Whether this beacon node has a recent verified block that `other` has advanced past without importing.
+    ///
+    /// If this beacon node sent no event for such a block, the head slot in its sync status is used. That slot counts as skipped if `other`
+    /// announced blocks before and after the slot, but none in it. `in_doubt` is the result if no events were being received from `other`
+    /// at the time.
     pub(super) fn is_apart_from(
         &self,
         (id, other): (BeaconNodeId, &Endpoint),
@@ -336,7 +344,8 @@ impl Endpoint {
         self.is_unserved || misleads(self.steady.condition) || misleads(self.steady.seen)
     }
 
-    /// Whether the beacon node shows no sign of a problem, even in the latest observation.
+    /// Whether the beacon node shows no sign of a problem. Both its debounced condition and its condition in the latest slot must be
+    /// healthy, and its attestation data must match the head that it announced.
     pub(super) fn is_sound(&self) -> bool {
         [self.steady.condition, self.steady.seen] == [Condition::Healthy; 2] && !self.is_unserved
     }

@@ -25,11 +25,12 @@ pub enum Harm {
 pub struct ClientRisk {
     /// Whether it is a consensus client or an execution client.
     pub layer: Layer,
-    /// The client.
+    /// The consensus or execution client implementation that poses the risk.
     pub client: ClientCode,
     /// The harm that a bug in this client could cause.
     pub harm: Harm,
-    /// The nodes that the bug would put on the invalid fork. For [`Harm::Stop`], this includes the nodes that it would only halt.
+    /// The nodes that would follow an invalid fork if `client` had a bug. If `harm` is [`Harm::Stop`], this also includes the nodes that
+    /// such a bug would merely halt.
     pub nodes: Vec<PeerIndex>,
     /// A minimal subset of `nodes` that would have to switch to another client to reduce the harm.
     pub advised: Vec<PeerIndex>,
@@ -45,13 +46,14 @@ pub struct Exposure {
     /// The nodes that have not reported the consensus and execution client of every main beacon node. An unknown client is assumed to
     /// differ from all others, so the real harm may be greater.
     pub unknown: Vec<PeerIndex>,
-    /// True if some node has enabled the two-client rule, but the cluster's clients are not diverse enough to satisfy it. That node then
-    /// votes for no attestation data.
+    /// True if some node has enabled the two-client rule, but the cluster's clients are not diverse enough to satisfy it. The rule requires
+    /// two different clients per layer to agree on checkpoints, so that node rejects all attestation data in consensus.
     pub lacks_second_client: bool,
 }
 
 impl Exposure {
-    /// Computes the exposure from each node's report, in operator order. Assumes that all beacon nodes are responsive.
+    /// Computes how much harm a bug in each consensus or execution client could do to the cluster. `reports` holds each node's report, in
+    /// operator order. Assumes that all beacon nodes are responsive.
     pub fn of(reports: &[Option<BeaconReport>], threshold: usize) -> Exposure {
         let endpoints = || reports.iter().flatten().flat_map(|report| &report.endpoints);
         let used = |layer| endpoints().filter_map(move |endpoint| Some((layer, endpoint.clients.of(layer)?)));
@@ -85,8 +87,8 @@ fn nodes(reports: &[Option<BeaconReport>]) -> impl Iterator<Item = (PeerIndex, O
     (0..=u8::MAX).map(PeerIndex).zip(reports.iter().map(Option::as_ref))
 }
 
-/// Returns the risk that `client` poses, if any. Simulates each node's checkpoint election with that client's beacon nodes on an invalid
-/// fork.
+/// Returns the risk that `client` poses, if any. Assumes that the beacon nodes that use this client are on an invalid fork, and simulates
+/// how each node's beacon nodes would then vote on the checkpoints.
 fn risk(
     reports: &[Option<BeaconReport>],
     threshold: usize,

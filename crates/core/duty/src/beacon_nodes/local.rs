@@ -21,7 +21,7 @@ const BEHIND_CLOCK_EPOCHS: u64 = 2;
 /// How far a beacon node's clock may be ahead of this node's. This is the clock disparity that the gossip rules allow.
 const CLOCK_DISPARITY_MS: i64 = 500;
 
-/// A beacon node is ranked as slow if its latency exceeds twice the fastest one's by this margin.
+/// A beacon node is ranked as slow if its latency is above 2 × the fastest beacon node's latency + this many nanoseconds.
 const SLOW_NS: i64 = 200_000_000;
 
 /// The order in which to try the beacon nodes for a request that the engine does not address to a specific one.
@@ -41,7 +41,7 @@ pub struct Ranking {
 /// The state of a local beacon node, including details that are not shared with peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndpointDetail {
-    /// The part that is reported to peers.
+    /// The part of the beacon node's state that is shared with peers.
     pub report: EndpointReport,
     /// The beacon node's head slot.
     pub head_slot: Option<Slot>,
@@ -51,12 +51,12 @@ pub struct EndpointDetail {
     pub latency_ns: Option<i64>,
 }
 
-/// How an attestation target relates to the local beacon nodes' chain, if it differs from the target in their attestation data.
+/// Explains an attestation target that differs from the one in the local beacon nodes' attestation data, but still fits their chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OtherTarget {
-    /// The beacon nodes would return this target if they were queried now.
+    /// The differing target is the one that the local beacon nodes would return if they were queried now.
     Present,
-    /// The beacon nodes would have returned this target before they received the epoch's first block.
+    /// The differing target is the one that the local beacon nodes would have returned before they received the epoch's first block.
     Previous,
 }
 
@@ -101,7 +101,8 @@ impl LocalBeaconNodes {
         self.endpoints.get(usize::from(id.0))
     }
 
-    /// Applies `change` to a beacon node's state, then records which beacon nodes have also seen each other's heads.
+    /// Applies `change` to one beacon node's state. Then records, for each beacon node's latest verified head, which other beacon nodes
+    /// have had that block too.
     fn update(&mut self, id: BeaconNodeId, change: impl FnOnce(&mut Endpoint, &Window)) {
         let Some(endpoint) = self.endpoints.get_mut(usize::from(id.0)) else { return };
         change(endpoint, &self.window);
@@ -180,8 +181,10 @@ impl LocalBeaconNodes {
         support(present.root) == 0 || rank(head) > rank(&present)
     }
 
-    /// Whether the beacon node's heads are trusted. A suspect beacon node is trusted only if no other is healthy. One that the others
-    /// contradict is never trusted, because its heads would make those on a chain with few blocks look permanently behind.
+    /// Whether the heads that this beacon node announces are trusted.
+    ///
+    /// A beacon node that has been unreliable or on another fork is trusted only if no other is healthy. One that the others currently
+    /// contradict is never trusted. Its heads would make beacon nodes that follow a chain with few blocks look permanently behind.
     pub(crate) fn is_believed(&self, id: BeaconNodeId) -> bool {
         self.get(id).filter(|endpoint| endpoint.is_suspect()).is_none_or(|suspect| {
             suspect.steady.seen != Condition::OtherFork && !self.others(id).any(Endpoint::is_sound)
@@ -198,8 +201,8 @@ impl LocalBeaconNodes {
         self.endpoints.iter().find_map(|endpoint| endpoint.announced(block)).map(|head| head.slot)
     }
 
-    /// Returns the beacon node's head slot. Its self-reported sync status is used only if its attestation data does not point to an
-    /// announced block.
+    /// Returns the beacon node's head slot, based on its head events and on the block that its attestation data votes for. If no head event
+    /// has given that block's slot, the self-reported sync status is used in place of the attestation data.
     pub(crate) fn head_slot(&self, id: BeaconNodeId) -> Option<Slot> {
         let endpoint = self.get(id)?;
         let served = match endpoint.latest_vote() {
@@ -269,7 +272,7 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Whether the beacon node has a recent block that another beacon node has skipped.
+    /// Whether the beacon node has a recent block that another local beacon node has advanced past without importing.
     fn has_own_branch(&self, id: BeaconNodeId, now: Time) -> bool {
         self.is_apart(id, false, now)
     }
@@ -291,9 +294,10 @@ impl LocalBeaconNodes {
         elect(&self.checkpoint_ballots(epoch, now), self.rules.quorum)
     }
 
-    /// Classifies checkpoints that differ from the confirmed ones, using the beacon nodes' verified heads. Returns `None` unless the source
-    /// is the confirmed one. The same election applies as for confirming checkpoints, so a beacon node that has verified an invalid block
-    /// is outvoted here too.
+    /// Checks whether `checkpoints` fit the local beacon nodes' verified heads, although the beacon nodes voted for a different target.
+    /// Returns `None` if they do not fit, or if the source differs too.
+    ///
+    /// The beacon nodes vote on this by the same rules as on checkpoints, so one that has verified an invalid block is outvoted here too.
     pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
         let epoch = checkpoints.target.epoch;
         if self.confirmed(epoch, now)?.source != checkpoints.source {
@@ -317,7 +321,7 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Whether `holds` wins an election among the beacon nodes that vote on the epoch's checkpoints.
+    /// Evaluates `holds` for each beacon node that has a vote on the epoch's checkpoints, and returns whether `true` wins that vote.
     fn is_elected(&self, epoch: Epoch, now: Time, holds: impl Fn(&Endpoint) -> bool) -> bool {
         let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
         let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
@@ -395,15 +399,16 @@ impl LocalBeaconNodes {
         conditions.zip(before).filter(|((_, now), before)| now != before).map(|(change, _)| change).collect()
     }
 
-    /// Whether the beacon node has announced a second block for this slot that it has not served and that no other beacon node has seen.
-    /// Its attestation data alone would not reveal this, because the data points to the real block.
+    /// Whether the beacon node has announced two blocks for the current slot, one of which is neither in its attestation data nor known to
+    /// any other beacon node. Its attestation data alone would not reveal that suspicious block, because the data points to the other one.
     fn has_phantom(&self, id: BeaconNodeId, endpoint: &Endpoint, now: Time) -> bool {
         let mut rivals = endpoint.rival_heads(self.window.slot_at(now));
         rivals.any(|block| !self.others(id).any(|other| other.has_had(block)))
     }
 
-    /// Returns the beacon nodes that the others contradict: those with different checkpoints, with a block that the others skipped, or that
-    /// skipped a block of the others. A beacon node that merely lags neither contradicts nor is contradicted.
+    /// Returns the beacon nodes that disagree with the others. Such a beacon node has different checkpoints, has a block that the others
+    /// passed over, or has passed over a block that the others have. A beacon node that merely lags is not listed, and does not count
+    /// against any other.
     fn contradicted(&self, epoch: Epoch, now: Time) -> Vec<BeaconNodeId> {
         let is_abreast = |id: BeaconNodeId| !self.is_trailing(id, now);
         let of = |endpoint: &Endpoint| endpoint.vote(epoch).map(Checkpoints::from);
@@ -449,8 +454,8 @@ impl LocalBeaconNodes {
         }
     }
 
-    /// Ranks the beacon nodes by condition, then by whether they have the followed head. A recently recovered beacon node stays on
-    /// probation only while another one is healthy.
+    /// Ranks the beacon nodes by condition, then by whether they have the head that this node follows. A beacon node that has just
+    /// recovered keeps its lower rank for some slots, but only while another one is healthy.
     pub(crate) fn ranking(&self) -> Ranking {
         let quickest = self.endpoints.iter().filter_map(|endpoint| endpoint.latency_ns).min().unwrap_or(0);
         let followed = self.followed.map(|(_, head)| head.root);

@@ -9,7 +9,7 @@ use super::condition::Condition;
 /// with a higher-priority role is responding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// A primary beacon node, which votes to confirm checkpoints.
+    /// A primary beacon node. The main beacon nodes vote on which source and target checkpoints this node accepts.
     Main,
     /// Subscribed to and queried like a main beacon node, but never outvotes one.
     Fallback,
@@ -68,12 +68,14 @@ pub struct SyncStatus {
     pub head_slot: Slot,
     /// Whether the beacon node reports that it is syncing.
     pub is_syncing: bool,
-    /// Whether its execution client is offline, or has not verified its head.
+    /// Whether the beacon node's execution client is offline, or has not verified the head block.
     pub lacks_execution: bool,
 }
 
-/// The report that a node sends to its peers about its beacon nodes. It contains no addresses. A false report can raise an alarm or satisfy
-/// the two-client rule, but can never confirm checkpoints that the receiver's own beacon nodes do not confirm.
+/// The report that a node sends to its peers about its beacon nodes. It contains no addresses.
+///
+/// A false report can raise an alarm, or fake the agreement of a second client that the `two_clients` setting requires. It can never
+/// confirm checkpoints that the receiver's own beacon nodes do not confirm.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconReport {
     /// The sender's beacon nodes in the configured order, truncated to [`BeaconReport::MOST_ENDPOINTS`].
@@ -92,7 +94,8 @@ impl BeaconReport {
     /// The maximum number of beacon nodes in a report.
     pub const MOST_ENDPOINTS: usize = 16;
 
-    /// Whether both reports are equivalent for detecting a chain split: they have the same checkpoints and the same trailing beacon nodes.
+    /// Whether both reports are equivalent for detecting a chain split. They must have the same checkpoints, and must mark the same beacon
+    /// nodes as merely lagging (`is_trailing`).
     pub(super) fn has_checkpoints_of(&self, other: &BeaconReport) -> bool {
         let of = |endpoint: &EndpointReport| (endpoint.checkpoints, endpoint.is_trailing);
         self.confirmed == other.confirmed && self.endpoints.iter().map(of).eq(other.endpoints.iter().map(of))

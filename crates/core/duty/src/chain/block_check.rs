@@ -46,16 +46,17 @@ pub struct BlockCheck {
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// Requests the block itself.
+    /// The first stage: requests the header of the block that is being checked.
     Block(Root),
     /// Finds out whether this ancestor is on the chain that the beacon node follows. Some beacon nodes report every block as canonical
     /// when it is requested by its root, so the block is requested by its slot.
     Canonical(BlockHeader),
     /// Requests the parent of this ancestor.
     Parent(BlockHeader),
-    /// Requests the head, which may be a later block than the one that a leader builds on.
+    /// Requests the beacon node's head, to find out whether a leader's proposal skips blocks. In this stage, the checked block is the
+    /// proposal's parent.
     Head,
-    /// Requests the parent of a head that is later than the checked block.
+    /// The head is later than the checked block. Requests the head's parent, to find out whether that block is later too.
     BeforeHead(Root),
 }
 
@@ -116,7 +117,8 @@ impl BlockCheck {
         }
     }
 
-    /// Follows the ancestors back to the start of the epoch, or until they join the beacon node's own chain.
+    /// Takes one step in the search for the checked block's target checkpoint. `ancestor` is the checked block or one of its ancestors. The
+    /// search ends at the start of the epoch, or at a block on the beacon node's own chain.
     fn seek_checkpoint(self, ancestor: BlockHeader) -> Progress {
         if ancestor.slot > self.first_slot {
             self.continue_with(Stage::Canonical(ancestor))
@@ -125,7 +127,7 @@ impl BlockCheck {
         }
     }
 
-    /// Whether this is a verified block between the checked one and the duty's slot.
+    /// Whether `block` is verified, and its slot is after the checked block's slot and before the duty's slot.
     fn is_later(&self, block: &BlockHeader) -> bool {
         self.slot < block.slot && block.slot < self.duty.slot && !block.is_optimistic
     }

@@ -8,8 +8,9 @@ use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
 use crate::{Assignment, Content, Duty, DutyKind, Output};
 
-/// How long after aggregation starts a beacon node's response may still be replaced by one that covers more aggregators. Any later, a
-/// second request to a slow beacon node would outlast the first round, and delay the validators that are already covered.
+/// For how long after aggregation starts the node repeats its beacon node request if more validators were selected as aggregators in the
+/// meantime. A later repeat to a slow beacon node would outlast the first consensus round, and delay the validators whose aggregates were
+/// already fetched.
 const COMPLETING_MS: i64 = 400;
 
 impl Engine {
@@ -28,8 +29,11 @@ impl Engine {
         }
     }
 
-    /// Joins a consensus instance that a peer has started. The peer knows of a selected aggregator, or of a block for a payload
-    /// attestation, and the cluster needs this node's vote. This node may have lost its own partial selection proofs in a restart.
+    /// Joins a consensus instance that a peer has started, while this node is still waiting for a selected aggregator, or for a block to
+    /// make a payload attestation for.
+    ///
+    /// The peer has seen what this node is waiting for, and the cluster needs this node's vote. This node may never see the selection
+    /// itself, because a restart can lose its partial selection proofs.
     pub(super) fn join_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.awaits_selection(duty) || self.awaits_block(duty) {
             self.begin_agreement(duty, out);
@@ -61,7 +65,8 @@ impl Engine {
         }
     }
 
-    /// Records which aggregators the current beacon node request covers.
+    /// Records for which aggregators this node is requesting aggregates or sync contributions from the beacon node. This lets the node
+    /// detect aggregators that are selected while the request is in flight.
     pub(super) fn note_aggregation_request(&mut self, duty: Duty) {
         if matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) {
             self.agreement(duty).own.requested = steps(duty.kind).fetch(self.view(), duty.slot);
@@ -81,8 +86,8 @@ impl Engine {
         steps(duty.kind).fetch(self.view(), duty.slot).is_some_and(|wanted| wanted != *requested)
     }
 
-    /// Falls back on an earlier beacon node response that was missing some aggregators, because no better one arrived. Returns false if
-    /// there is none.
+    /// Uses an earlier beacon node response as this node's value, because the repeated request did not return a better one. The earlier
+    /// response lacks data for the aggregators that were selected after it was requested. Returns false if there is no such response.
     pub(super) fn fall_back_on_incomplete_value(&mut self, duty: Duty, out: &mut Vec<Output>) -> bool {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return false };
         let Some((value, info)) = agreement.own.incomplete.take() else { return false };
@@ -90,9 +95,11 @@ impl Engine {
         true
     }
 
-    /// Subscribes the beacon nodes to the attestations that the matching assignments aggregate in these slots. Some validator clients
-    /// subscribe before they know which validators are selected, and some beacon nodes collect attestations only for subscribed
+    /// Subscribes the beacon nodes to the attestation subnets of this cluster's aggregators in `slots`. `is_wanted` filters the
     /// aggregators.
+    ///
+    /// Some validator clients subscribe before they know which validators are selected, and some beacon nodes collect attestations only for
+    /// subscribed aggregators.
     pub(super) fn subscribe_aggregators(
         &self,
         slots: impl IntoIterator<Item = Slot>,
@@ -127,7 +134,8 @@ impl Engine {
         self.duties.get(&duty).is_some_and(DutyState::is_agreeing)
     }
 
-    /// The decided content, unless this node has refused it.
+    /// Returns the decoded value that consensus decided for `duty`. `None` if there is no decision yet, or if this node has rejected the
+    /// value.
     pub(super) fn decision(&self, duty: Duty) -> Option<&Content> {
         self.duties.get(&duty)?.decision()
     }

@@ -56,8 +56,8 @@ impl Engine {
         }
     }
 
-    /// Stores the values attached to a consensus message, and records which ones are missing. Returns false if the message must be ignored
-    /// without them.
+    /// Stores the values attached to a consensus message, and records which values the message refers to but this node lacks. Returns false
+    /// if the caller must ignore the message, because those values are missing and this node cannot or will not request them.
     fn keep_values(
         &mut self,
         duty: Duty,

@@ -27,7 +27,8 @@ pub(super) struct BeaconWatch {
     next_poll: Slot,
     next_review: Slot,
     ranking: Ranking,
-    /// Whether the local beacon nodes contradicted the most recent decided source checkpoint that they had an opinion on.
+    /// Whether the local beacon nodes disagree with the source checkpoint that the cluster decided on. Updated only when the beacon nodes
+    /// have confirmed a source to compare with.
     pub(super) disputes_source: bool,
     reported_risks: (Vec<ClientRisk>, bool),
 }
@@ -54,8 +55,8 @@ impl BeaconWatch {
         Some(window.due(Duty::new(slot, DutyKind::Attester)))
     }
 
-    /// Returns when to review beacon node health next: three quarters into the slot, once the poll responses and the peers' reports have
-    /// arrived.
+    /// Returns when to review beacon node health next: three quarters into the slot. By then the local beacon nodes have responded to the
+    /// slot's polls, and the peers have reported on their own beacon nodes.
     pub(super) fn review_at(&self, now: Time, window: &Window) -> Option<Time> {
         if self.local.len() == 0 {
             return None;
@@ -169,8 +170,11 @@ impl Engine {
         }
     }
 
-    /// Withdraws this node's own value and its acceptance of other values, unless they have the confirmed checkpoints. Otherwise it would
-    /// prepare them in later rounds, and short outages of different operators' main beacon nodes could add up to a quorum.
+    /// Withdraws this node's own attestation data, and its acceptance of other nodes' data, if the source or target differs from
+    /// `confirmed`.
+    ///
+    /// Otherwise this node would keep sending PREPARE for that data in later rounds. Several operators could then each accept the same
+    /// wrong data during a short outage of their main beacon node, and together form a quorum for it.
     fn withdraw_unconfirmed_values(
         &mut self,
         duty: Duty,
@@ -197,9 +201,11 @@ impl Engine {
         }
     }
 
-    /// Whether this node prepares attestation data whose target differs from its own, as happens when an epoch's first block is late. An
-    /// outdated target is a wrong attestation that earns only the source reward. It is accepted only if a quorum backs it, since later
-    /// leaders may then be unable to propose anything else.
+    /// Whether this node may send PREPARE for attestation data whose target differs from its own. Targets differ when an epoch's first
+    /// block is late.
+    ///
+    /// An attestation with an outdated target earns only the source reward, so such data is accepted only if a quorum backs it. In that
+    /// case, QBFT may not allow the leaders of later rounds to propose anything else.
     pub(super) fn tolerates_target(&self, duty: Duty, value: &Value) -> bool {
         let Some(agreement) = self.duties.agreement(&duty) else { return false };
         let Some(data) = value.content.attestation_data() else { return false };

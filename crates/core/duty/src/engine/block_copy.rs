@@ -11,15 +11,17 @@ use crate::held_payload::needs_payload;
 use crate::state::PlannedStep;
 use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To};
 
-/// A signed block gets this fraction of a slot (1/n) to reach this node's beacon nodes before a copy is requested.
+/// How long a signed blinded block gets to reach this node's beacon nodes, as a fraction of a slot (1/n). After that, this node requests
+/// the full block from its peers in order to publish it.
 const SPREADING_PART: i64 = 12;
 
-/// A copy of a block is not requested before this fraction (1/n) of its slot has passed. It can still be published in time then, and an
-/// earlier copy would more often race with a publication in progress.
+/// The earliest point in a slot at which this node requests the full block from its peers, as a fraction of the slot (1/n). There is still
+/// time to publish the block then. An earlier request would more often race with another node that is still publishing it.
 const EARLIEST_PART: i64 = 6;
 
 impl Engine {
-    /// Schedules a request for the full block once its signature is complete, if only another node has the payload to publish it.
+    /// Schedules a request to the peers for the full block. Called once the block's group signature is complete. Applies only if the block
+    /// is blinded and another node holds its payload, so that this node cannot publish the block yet.
     pub(super) fn plan_to_request_block(&mut self, duty: Duty) {
         if self.unseen_block(duty).is_some() {
             let after = |time: Time, part: i64| Time(time.0.saturating_add(self.window.slot_ns() / part));
@@ -30,8 +32,8 @@ impl Engine {
         }
     }
 
-    /// Requests the full block from all peers, since the leader may have proposed another node's block. A node without a healthy beacon
-    /// node skips this: it could neither see the block nor publish it.
+    /// Requests the full block from the peers. All peers are queried, because the leader may have proposed a block that another node built.
+    /// A node without a healthy beacon node sends no request: it could neither check whether the block is on chain nor publish it.
     pub(super) fn request_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(root) = self.unseen_block(duty).map(|block| block.block_root()) else { return };
         let state = self.duties.state(duty);
@@ -42,8 +44,8 @@ impl Engine {
         }
     }
 
-    /// Handles a peer's request for this node's full block, and sends a single copy once f + 1 peers have requested it. Fewer requests may
-    /// come from Byzantine peers or faulty beacon nodes.
+    /// Handles a peer's request for the full block that this node built. Once f + 1 peers have requested the block, sends it to the last of
+    /// them only. Fewer requests do not show that publication failed: the requesters may be Byzantine, or have faulty beacon nodes.
     pub(super) fn handle_block_request(
         &mut self,
         from: PeerIndex,

@@ -1,4 +1,5 @@
-//! Gathers the evidence for the [brake](crate::brake), and shares it with the peers. The gate acts on it.
+//! Collects evidence of slashed validators and shares it with the peers. The evidence engages the [brake](crate::brake), which stops
+//! signing after a slashing. The `gate` module enforces the brake.
 
 use std::collections::BTreeSet;
 

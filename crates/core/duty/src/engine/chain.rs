@@ -17,8 +17,8 @@ use crate::{
 /// How long the priority exchange waits for late peers, as in Charon. Capped at half a slot on chains with short slots.
 const PRIORITIES_TIMEOUT_NS: i64 = 6_000_000_000;
 
-/// How long before the slot starts for its peers a node with a fast clock may request a block. Lodestar and Nimbus reject a request that is
-/// half a second early, and Teku then rejects all later requests for that slot too.
+/// How early a node with a fast clock may request a block, relative to the start of the slot on its peers' clocks. Lodestar and Nimbus
+/// reject a request that is half a second early, and Teku then rejects all later requests for that slot too.
 const EARLY_REQUEST_NS: i64 = 250_000_000;
 
 impl Engine {
@@ -118,8 +118,8 @@ impl Engine {
         }
     }
 
-    /// Starts consensus on the nodes' common priorities. This duty is triggered by the result of the priority exchange, not by the
-    /// schedule.
+    /// Starts consensus on the preferences that the nodes have in common, such as accepted block types. The nodes first send each other
+    /// their preferences (the priority exchange), and `value` is the result. That result triggers this duty; the schedule does not.
     pub(super) fn handle_exchanged_priorities(&mut self, slot: Slot, value: Value, out: &mut Vec<Output>) {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         if self.window.admits(duty, self.now) {
@@ -193,8 +193,8 @@ impl Engine {
         out.push(request);
     }
 
-    /// Returns when to request the block, if the slot has only started according to this node's fast clock. No quorum could decide before
-    /// that time anyway.
+    /// Returns when to request the block, if the request must wait because this node's clock is ahead and the slot has not yet started for
+    /// a quorum. No quorum could decide before that time anyway.
     fn postponed_request(&self, duty: Duty) -> Option<Time> {
         if duty.kind != DutyKind::Proposer {
             return None;
@@ -256,8 +256,9 @@ impl Engine {
         self.finish_fetch(duty, source, Some((value, info)), out);
     }
 
-    /// Handles the result of a beacon node request. Passes it to the fan-out that sent the request, if any. Otherwise it becomes this
-    /// node's value, or counts as a failed fetch.
+    /// Handles a beacon node's response for a duty, or its failure to return one. If the duty queries several beacon nodes and chooses one
+    /// response (a fan-out), the result goes to that fan-out. Otherwise it becomes the value that this node proposes in consensus, or
+    /// counts as a failed fetch.
     pub(super) fn finish_fetch(
         &mut self,
         duty: Duty,

@@ -12,8 +12,8 @@ use crate::{Assignment, Duty, DutyKind, PartialSet};
 const SIGNING_PART: i64 = 12;
 
 impl Engine {
-    /// Records when the duty's permit was requested. If the validator client has given up by now, also records why the permit was withheld.
-    /// Clients give up by the end of the duty's slot.
+    /// Records when this node requested the slashing ledger's permit to sign the duty. If the duty's slot is already over, the validator
+    /// client has given up waiting. In that case, also records why the node held back the request until then.
     pub(super) fn note_permit_requested(&mut self, duty: Duty) {
         let state = self.duties.state(duty);
         if self.window.slot_at(self.now) > duty.slot {
@@ -22,8 +22,8 @@ impl Engine {
         self.note_time(duty, |times| &mut times.permit_requested);
     }
 
-    /// Whether this node rejected the validator client's request before the permit arrived. Few clients retry, so a missing signature is
-    /// then not the client's fault.
+    /// Whether this node rejected the validator client's request for the data to sign, because it had no permit from the slashing ledger at
+    /// the time. Few clients retry, so a missing signature is then not the client's fault.
     pub fn has_turned_away(&self, duty: Duty) -> bool {
         self.duties.get(&duty).is_some_and(|state| state.turned_away().is_some())
     }
@@ -72,8 +72,11 @@ impl Engine {
         }
     }
 
-    /// Whether the local beacon node took at least half of a proposal's time to build the block. Without a quorum of peers a faster
-    /// beacon node would not have helped, so the block then counts as late only if it came after the deadline.
+    /// Whether the local beacon node was too slow to build the block: it took at least half of the time between the duty's due time and its
+    /// deadline.
+    ///
+    /// If too few peers are connected for a quorum, a faster beacon node would not have helped. The block then counts as late only if it
+    /// also came after the deadline.
     fn is_block_late(&self, duty: Duty, times: Times) -> bool {
         let Some(fetched) = times.fetched else { return false };
         let due = self.window.due(duty);

@@ -13,11 +13,12 @@ use crate::kinds::steps;
 use crate::validation::{self, Validity};
 use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
 
-/// The delay before retrying a beacon node that has not served the head that it announced. Also the interval for rechecking an open
-/// fan-out.
+/// The delay before querying a beacon node again if its attestation data is not for the head that it announced. Also the interval for
+/// rechecking an unfinished fan-out (one request sent to several beacon nodes).
 const RETRY_DELAY_MS: i64 = 250;
 
-/// The number of quick attempts at a beacon node that has announced a head but does not serve it.
+/// How many times attestation data is requested in quick succession from a beacon node whose response is not for the head that it
+/// announced.
 const QUICK_TRIES: u8 = 3;
 
 /// The retry interval once `QUICK_TRIES` is used up. Retries stop when the attestation is due.
@@ -26,15 +27,18 @@ const LONG_RETRY_DELAY_MS: i64 = 1_000;
 /// How long to wait for a beacon node that has a newer head than the best response so far.
 const NEWER_HEAD_MS: i64 = 500;
 
-/// How long to wait for a beacon node if the only other response is from one that is behind. After this long without any response, a block
-/// is requested from the reserve beacon nodes, or peers are notified not to wait for this node's attestation data.
+/// The longest wait for a slow beacon node. It applies if the only response so far is from a beacon node that is behind.
+///
+/// It also applies if no beacon node has responded. After this long, a block is requested from the reserve beacon nodes. For attestation
+/// data, this node tells its peers not to wait for its value.
 const LAST_RESORT_MS: i64 = 2_000;
 
-/// How long into the slot to wait for blocks from additional beacon nodes. The rest of a leader's time budget is for sending the proposal
-/// to its peers.
+/// How long into the slot to wait for the remaining beacon nodes' blocks, once one beacon node has returned a block. The consensus leader
+/// needs the rest of its time to send the proposal to its peers.
 const BUILDING_MS: i64 = 400;
 
-/// Replaces `BUILDING_MS` if the cluster accepts builder blocks before Gloas, because MEV-boost waits nearly a second for bids.
+/// How long into the slot to wait for the remaining beacon nodes' blocks, if the cluster accepts builder blocks before Gloas. Longer than
+/// `BUILDING_MS`, because MEV-boost waits nearly a second for bids.
 const BUILDING_WITH_BUILDERS_MS: i64 = 1_000;
 
 /// The next action of a fan-out to the beacon nodes.
@@ -66,8 +70,8 @@ impl Engine {
         }
     }
 
-    /// Advances the duty's fan-out as far as currently possible. A fan-out that has failed still accepts a response that has since become
-    /// usable.
+    /// Advances the duty's fan-out, which queries several beacon nodes and chooses one response, as far as currently possible. Even after
+    /// the fan-out has failed, it still chooses a response that becomes usable later.
     pub(super) fn advance_fan_out(&mut self, duty: Duty, out: &mut Vec<Output>) {
         loop {
             let confirmed = self.confirmed_checkpoints(duty.slot);
@@ -132,8 +136,9 @@ impl Engine {
         }
     }
 
-    /// Sets a timer to detect when the single request for the duty's value is overdue. Not used for blocks, whose duty ends too soon for it
-    /// to help.
+    /// Starts a timer that marks the beacon node request for the duty's value as overdue, so that peers can be told not to wait for this
+    /// node. For duties that send one request instead of querying several beacon nodes. Block proposals get no timer, because they end too
+    /// soon for it to help.
     pub(super) fn watch_request(&mut self, duty: Duty) {
         let overdue_at = self.now.plus_ms(LAST_RESORT_MS);
         let own = &mut self.agreement(duty).own;
@@ -252,8 +257,9 @@ impl Engine {
         request.tries < QUICK_TRIES && (has_updates || self.now >= request.at.plus_ms(RETRY_DELAY_MS))
     }
 
-    /// Returns the next action of a block fan-out. All preferred beacon nodes build a block. It waits for those with the followed head
-    /// until the build time is up, and at least briefly after the first of them responds.
+    /// Returns the next step in choosing among the beacon nodes' blocks. A block is requested from every preferred beacon node. This node
+    /// then waits for those that are up to date with its chain head. The wait lasts until the time for building blocks is up, and at least
+    /// briefly after the first of them responds.
     fn next_for_block(&self, duty: Duty, fan_out: &FanOut) -> Next {
         let now = self.now;
         let local = &self.beacon.local;

@@ -14,7 +14,7 @@ use crate::{Duty, Output, Value};
 const GRACE_MS: i64 = 250;
 
 impl Engine {
-    /// Schedules a check of the peers' partial signatures for a duty that this node has not decided yet.
+    /// If this node has not decided the duty yet, schedules a check of whether the peers' partial signatures reveal the decided value.
     pub(super) fn plan_to_follow_peers(&mut self, duty: Duty) {
         if self.duties.get(&duty).is_some_and(|state| state.is_agreeing() && !state.signatures.is_empty()) {
             let at = self.now.plus_ms(GRACE_MS);
@@ -30,8 +30,9 @@ impl Engine {
         }
     }
 
-    /// Returns the value that f + 1 peers have signed in full. One of them is honest, and signs only what it has decided. The signatures
-    /// need not be verified, since each arrived over its peer's own connection.
+    /// Infers the decision from partial signatures. Returns a value if every message that it requires has been signed by f + 1 peers. At
+    /// least one of those peers is honest, and signs only what it has decided. The signatures need not be verified, since each arrived over
+    /// its peer's own connection.
     fn decided_by_peers(&self, duty: Duty) -> Option<Hash> {
         let state = self.duties.get(&duty)?;
         let agreement = state.agreement.as_deref()?;

@@ -1,7 +1,8 @@
-//! Detects beacon node responses that are older than the head that it announced, as can happen with a cache or a load balancer.
+//! Detects stale beacon node responses: those that are older than the head that the same beacon node has announced. A cache or a load
+//! balancer can cause this.
 //!
-//! A stale response is used only once the duty cannot wait any longer. The fan-out applies this rule to attestation data, and the schedule
-//! applies it to duties. Aggregates and contributions are requested by root, so they cannot belong to another head.
+//! A stale response is used only once the duty cannot wait any longer. The `fan_out` module applies this rule to attestation data, and the
+//! schedule applies it to duties. Aggregates and contributions are requested by root, so they cannot belong to another head.
 
 use eth::{PayloadAttestationData, Root, Slot};
 
@@ -9,12 +10,13 @@ use super::Engine;
 use crate::chain;
 use crate::{BeaconNodeId, Duty};
 
-/// How long into the slot a block with a stale parent is requested again. After that it is accepted, since a beacon node that insists on
-/// that parent may be right.
+/// Until this long into the slot, a block with a stale parent is discarded and requested again. After that the block is accepted, since a
+/// beacon node that insists on that parent may be right.
 const OLD_PARENT_TIMEOUT_MS: i64 = 600;
 
 impl Engine {
-    /// Whether a beacon node's block skips the timely head that this beacon node has announced. The chain would orphan the block.
+    /// Whether a block from beacon node `source` builds on a `parent` that is older than the head which `source` itself has announced.
+    /// Applies only if that head arrived in time for its slot's attestations. The chain would then keep the head and orphan the new block.
     pub(super) fn is_parent_stale(&self, duty: Duty, source: BeaconNodeId, parent: Root) -> bool {
         let Some(head) = self.schedule.head() else { return false };
         let has_announced_it = self.beacon.local.head(source).is_some_and(|own| own.root == head.root);
@@ -40,7 +42,7 @@ impl Engine {
         if is_recent && !head.is_optimistic && self.is_before_head(reported) { head.root } else { reported }
     }
 
-    /// Whether the block was announced for an earlier slot than the followed head's.
+    /// Whether a local beacon node announced `block` for an earlier slot than that of this node's current chain head.
     fn is_before_head(&self, block: Root) -> bool {
         let Some(head) = self.schedule.head() else { return false };
         self.beacon.local.slot_of(block).is_some_and(|slot| slot < head.slot)

@@ -23,7 +23,7 @@ use crate::{Duty, DutyKind, EngineEvent, Output, Reason, Signed};
 enum RequestVerdict {
     /// The request goes to the ledger, which decides.
     Open,
-    /// The request waits, and is checked again whenever the reason could have changed.
+    /// The permit is not requested yet, for the given `Reason`. The check is repeated whenever that reason may no longer apply.
     Wait(Reason),
     /// The request is refused for these validators, for the rest of this duty.
     Closed(Vec<(GroupKey, Rejection)>),
@@ -55,10 +55,10 @@ impl Engine {
         }
     }
 
-    /// Decides whether a request for a permit goes to the ledger, waits, or is refused.
+    /// Decides whether to request the slashing ledger's permit to sign `items` now, to wait, or to refuse them.
     ///
-    /// Sets `has_withheld` if the request waits because the node cannot sign at present. The engine then retries once the node can sign
-    /// again.
+    /// Sets `has_withheld` if the request has to wait because the node cannot sign at present. The engine then retries once the node can
+    /// sign again.
     fn check_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
@@ -110,8 +110,9 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet. Either our beacon nodes contradict the source checkpoint, or they
     /// have not confirmed it. In the second case, this function polls their checkpoints.
     ///
-    /// A consensus quorum can decide on a source checkpoint that this node never checked. If that quorum also reaches the signing
-    /// threshold, it can sign without us, and refusing is useless. So the source is checked only if the threshold is above the quorum.
+    /// A consensus quorum can decide on a source checkpoint that this node never checked. Refusing to sign helps only if the nodes in that
+    /// quorum are too few to produce the signature without us. So the source is checked only if the signing threshold is larger than the
+    /// quorum.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -133,7 +134,7 @@ impl Engine {
         if self.beacon.disputes_source { Some(Reason::SourceContradicted) } else { None }
     }
 
-    /// Retries all requests for permits that the gate has withheld.
+    /// Retries every request for the slashing ledger's permit to sign that was held back because this node could not sign at the time.
     pub(super) fn retry_withheld_permits(&mut self, out: &mut Vec<Output>) {
         self.has_withheld = false;
         let is_withheld = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Withheld(_)));

@@ -162,8 +162,9 @@ impl Engine {
         self.combine_partials(duty, out);
     }
 
-    /// Returns the peers that may receive a validator's signatures for its second and later subcommittees. Older Charon versions keep only
-    /// the first signature that arrives for a validator, and messages can be reordered.
+    /// Returns the peers that can safely be sent more than one signature per validator, as needed for a validator in several sync
+    /// subcommittees. Older Charon versions keep only the first signature that arrives for a validator, and messages can be reordered. So
+    /// those peers are sent only the first subcommittee's signature.
     fn readers_of_further_sets(&self) -> Vec<To> {
         if self.plural_readers.values().all(|reads| *reads) {
             return vec![To::All];
@@ -200,7 +201,8 @@ impl Engine {
         out.push(Output::Combine { job, items });
     }
 
-    /// Retries combining these assignments' partial signatures, after a worker lost the job.
+    /// Retries combining the partial signatures for `assignments` into group signatures, after the background job that was combining them
+    /// ended without a result.
     pub(super) fn combine_partials_again(
         &mut self,
         duty: Duty,

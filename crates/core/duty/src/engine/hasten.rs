@@ -12,12 +12,15 @@ use crate::{Duty, DutyKind, EngineEvent, Output, SkipCause};
 /// How long into the slot a leader may take to propose its block, even if this node's own block is ready sooner.
 const BUILD_BUDGET_MS: i64 = 500;
 
-/// Replaces `BUILD_BUDGET_MS` if the cluster accepts builder blocks, and covers the QBFT timer's whole first round. Beacon nodes wait up to
-/// a second for bids, and whoever replaces a skipped leader could keep the block's fees.
+/// How long into the slot a leader may take to propose its block, if the cluster accepts builder blocks. Beacon nodes wait up to a second
+/// for bids, so this is longer than `BUILD_BUDGET_MS`.
+///
+/// It spans the whole first round of the QBFT timer, so that the leader is not skipped early. A node that takes over from a skipped leader
+/// could keep the block's fees.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
 /// The minimum round timeout once a block has arrived and has not been rejected. If a Byzantine peer withholds its vote, the quorum needs
-/// the slowest honest peer, whose round-trip time does not include its validation time.
+/// the vote of the slowest honest peer. A timeout based only on round-trip times would not leave that peer time to validate the block.
 const BLOCK_VOTES_MS: i64 = 1_000;
 
 /// The time to send one byte over a 25 Mbit/s home uplink.
@@ -38,17 +41,22 @@ impl Engine {
         self.skip_round_if_due(duty, out);
     }
 
-    /// Returns the duty's consensus state if this node is voting in it. While a step's outputs are being executed, the QBFT instance may
-    /// already be in a later round or have decided. This returns `None` until the `Agreement` has caught up, so no fast rule applies.
+    /// Returns the duty's consensus state if this node is voting in it.
+    ///
+    /// While the engine executes the outputs of a QBFT step, the QBFT instance may already be in a later round than the `Agreement`, or
+    /// have decided. This returns `None` while the two differ, so that the fast protocol's rules do not act on an outdated round.
     fn voting_agreement(&self, duty: Duty) -> Option<&Agreement> {
         let state = self.duties.get(&duty).filter(|state| state.is_agreeing())?;
         state.agreement.as_deref().filter(|agreement| agreement.instance.round() == Some(agreement.round))
     }
 
-    /// Switches to the slow QBFT timer while the network is too slow for a round to finish in time. Only measured round trips count. The
-    /// adaptive round timeout also grows while beacon nodes disagree or too few nodes run, and the QBFT timer must still end those rounds.
+    /// Switches to the slow QBFT timer while the network is too slow for a round to finish in time.
     ///
-    /// A node also switches if f + 1 peers report slow links. Every quorum includes one of them, so running ahead of them is useless.
+    /// Only measured round-trip times trigger the switch. The adaptive round timeout alone does not, because it also grows while beacon
+    /// nodes disagree or too few nodes run. The normal QBFT timer must still end rounds in those cases.
+    ///
+    /// A node also switches if f + 1 peers report slow links. Every quorum includes one of those peers, so starting the next round before
+    /// they do is useless.
     fn adjust_qbft_timer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.voting_agreement(duty) else { return };
         let round_timeout_ns = agreement.round_timeout.length_ns(self.network_round_timeout_ns(duty));
@@ -60,7 +68,8 @@ impl Engine {
         }
     }
 
-    /// Validates this node's own value like a proposal, and prepares it in round 1 once it is accepted.
+    /// In a leaderless first round, votes for this node's own value. The value is validated as if a leader had proposed it, and the node
+    /// sends PREPARE for it once it passes.
     fn prepare_own_value(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let agreement = self.agreement(duty);
         if !duty.kind.is_leaderless_at_first()

@@ -7,7 +7,8 @@ use crate::{Duty, DutyKind, Output};
 /// The minimum shutdown delay, which lets the node's last messages go out.
 const SHORTEST_STAY_MS: i64 = 100;
 
-/// The maximum shutdown delay. A block that takes longer is too late for the slot's attestations.
+/// The maximum time that a shutdown waits for a block proposal in progress. A block that takes longer is too late for the slot's
+/// attestations anyway.
 const LONGEST_STAY_MS: i64 = 4_000;
 
 impl Engine {

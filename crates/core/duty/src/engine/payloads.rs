@@ -14,8 +14,8 @@ use crate::{
     Reason, RequestId, To,
 };
 
-/// How long after the decision the envelope is held back for this node's block signature. Peers' clients may want the envelope before they
-/// sign, so it must be sent even if this node's client never signs.
+/// How long after the decision this node waits for its own block signature before it sends the payload envelope to its peers. Peers'
+/// validator clients may want the envelope before they sign, so it must be sent even if this node's client never signs.
 const ENVELOPE_DELAY_MS: i64 = 250;
 
 impl Engine {
@@ -38,7 +38,8 @@ impl Engine {
         }
     }
 
-    /// Sends the envelope of the current slot again to a peer that has connected.
+    /// Resends the current slot's payload envelope (Gloas) to a peer that has just connected. Does nothing unless this node built the
+    /// decided block and has already sent its envelope.
     pub(super) fn send_payload_again(&self, peer: PeerIndex, out: &mut Vec<Output>) {
         let duty = Duty::new(self.slot_at(self.now), DutyKind::Proposer);
         let was_sent = self.duties.get(&duty).is_some_and(|state| state.whole_blocks.is_sent);

@@ -53,7 +53,8 @@ impl Engine {
         }
     }
 
-    /// Publishes the block if its signature was complete before the decision, when this node had only its root.
+    /// Publishes the decided block if its group signature was completed before the decision. Until the decision, this node had only the
+    /// signed block root, and no block to publish.
     pub(super) fn publish_decided_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let own = self
             .duties
@@ -72,8 +73,9 @@ impl Engine {
         }
     }
 
-    /// Assigns the decided block's duty to its actual proposer. This node's beacon node may have reported another validator, because it
-    /// lags or because of a reorg. A slot has one block, so the duty is expected and reported only once.
+    /// Records the proposer of the decided block as the validator that is expected to do this duty. This node's beacon node may have named
+    /// another validator, because it lags or because of a reorg. A slot has only one block, so the new validator replaces the old one and
+    /// the duty is reported once.
     pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(&Content::Proposer { key, .. }) = self.decision(duty) else { return };
         if !self.is_ours(&key) {
@@ -86,7 +88,8 @@ impl Engine {
         }
     }
 
-    /// Expects the proposer to sign its payload too, if the decided block has one. Its signature may be complete already.
+    /// Records that the proposer is also expected to sign the payload envelope, if the decided block has one. If the envelope's group
+    /// signature is already complete, publishes the envelope.
     pub(super) fn expect_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let assignments = self.assignments(duty);
         if assignments.is_empty() {
@@ -123,7 +126,8 @@ impl Engine {
         }
     }
 
-    /// Marks the assignment as done, and emits a duty report the first time.
+    /// Marks the duty as done for one validator (and subcommittee, if any). Emits a duty report unless `assignment` was already marked as
+    /// done.
     pub(super) fn mark_done(&mut self, duty: Duty, assignment: Assignment, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
         let is_newly_done = state.mark_done(&assignment);

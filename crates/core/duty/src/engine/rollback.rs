@@ -59,7 +59,8 @@ impl Engine {
         self
     }
 
-    /// Returns the state about peers that should be persisted for the next process.
+    /// Returns this node's record of the highest signatures seen from each peer, and the period that the record covers. It should be
+    /// persisted, so that the rollback check can use it after a restart.
     pub fn memory(&self) -> PeerMemory {
         self.rollback.memory(self.now)
     }
@@ -172,7 +173,9 @@ impl Engine {
         out.push(Output::WatermarkQuery { to, query: self.rollback.query(to) });
     }
 
-    /// Sends the watermark queries that are due, raises the ledger's floors, and decides whether signing may start or must stop.
+    /// Advances the rollback check, which detects an outdated slashing ledger. Queries the peers, when due, for the highest signatures that
+    /// they have seen from this node. Requests that the ledger refuse anything at or below those signatures. Decides whether signing may
+    /// start or must stop.
     pub(super) fn advance_rollback_check(&mut self, out: &mut Vec<Output>) {
         if self.rollback.poll_query_timer(self.now, &self.window) {
             self.query_all_watermarks(out);
@@ -224,7 +227,7 @@ impl Engine {
         }
     }
 
-    /// Retries the withheld permit requests if the rollback check's clearance to sign has changed.
+    /// Retries the held-back requests for the ledger's permit to sign, if the rollback check has changed what this node may sign.
     fn release_withheld(&mut self, out: &mut Vec<Output>) {
         let is_changed = self.rollback.poll_clearance_change();
         if is_changed && self.has_withheld {

@@ -98,7 +98,8 @@ impl Engine {
         self.hold_selections(request, selection_request, out);
     }
 
-    /// Holds the request until each of its proofs that has a partial signature is complete.
+    /// Defers the response to the validator client until the requested selection proofs have been combined. Proofs for which no partial
+    /// signature has arrived are not waited for.
     fn hold_selections(
         &mut self,
         request: RequestId,

@@ -93,8 +93,8 @@ impl Engine {
         out.push(Output::Verify { job, items: vec![item] });
     }
 
-    /// Refuses a request for a block, unless the client may know the proposer before this node does. In that case the request waits until
-    /// the beacon node has reported the duties again.
+    /// Refuses the validator client's request for a block, unless the refusal may be due to outdated proposer duties that this node is
+    /// refetching. The client may already have the new duties, so the request then waits until the beacon node has returned them.
     fn refuse_or_hold_block(
         &mut self,
         request: RequestId,
@@ -132,7 +132,7 @@ impl Engine {
         }
     }
 
-    /// Rejects held requests for duties that turned out not to belong to the cluster's validators.
+    /// Rejects the validator client's pending requests for duties that turned out not to belong to the cluster's validators.
     pub(super) fn refuse_foreign_requests(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.awaited() {
             if let Err(reason @ Reason::NotOurDuty) = self.check_requested_duty(duty) {

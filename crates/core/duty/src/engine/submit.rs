@@ -209,13 +209,16 @@ pub(super) struct EmbeddedProof {
     duty: Duty,
     key: GroupKey,
     signing_root: Root,
-    /// True if this node has no complete selection proof to compare with.
+    /// Whether the embedded proof could be the complete (combined) selection proof, and so must also be verified against the validator's
+    /// key. True only if this node does not know the complete proof yet.
     may_be_complete: bool,
-    /// The proof, read as a partial signature of this node's share.
+    /// The embedded selection proof, stored as a partial signature from this node's key share. That is what it is if the validator client
+    /// has no distributed validator support.
     partial: Partial,
 }
 
-/// What an embedded selection proof turned out to be.
+/// The result of verifying the selection proof in a submitted aggregate or contribution: signed with the validator's key, signed with this
+/// node's key share, or invalid.
 enum Selection {
     Complete,
     Partial(Box<EmbeddedProof>),
@@ -229,7 +232,8 @@ impl EmbeddedProof {
         of_validator.into_iter().chain([of_share])
     }
 
-    /// Consumes this proof's verification results, in the order of `verifications`.
+    /// Classifies this proof as complete, partial or wrong. Each call of `is_next_good` must return the next signature verification result,
+    /// in the order that `verifications` listed them.
     fn validate(self: Box<Self>, is_next_good: &mut impl FnMut() -> bool) -> Selection {
         let is_complete = self.may_be_complete && is_next_good();
         // Consume this result also for a complete proof. Otherwise the next item would take it for that of its own signature.

@@ -11,17 +11,17 @@ use crate::{
     ClientQuery, ClientResponse, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To,
 };
 
-/// Unless the slot's block has arrived, a client requests the head to sign at most this fraction of a slot (1/n) before the messages are
-/// due.
+/// How long before sync committee messages are due a validator client may request the head to sign, as a fraction of a slot (1/n). A client
+/// requests it earlier only if the slot's block has arrived.
 const EARLY_PART: i64 = 24;
 
-/// A node waits for a different head until at most this fraction of a slot (1/n) after the messages are due. Aggregators keep collecting
-/// them for a quarter or a third of a slot after the due time.
+/// How long after sync committee messages are due this node may keep waiting for a better head to sign, as a fraction of a slot (1/n).
+/// Aggregators keep collecting the messages for a quarter or a third of a slot after the due time.
 const WAITING_PART: i64 = 6;
 
 impl Engine {
-    /// Responds to the validator client's request for the head to sign. `root` is the local beacon node's head, and is returned unless the
-    /// peers need another.
+    /// Responds to the validator client's request for the head that its sync committee messages sign. `root` is the local beacon node's
+    /// head. It is returned unless this node must sign a different head to match its peers.
     pub(super) fn serve_sync_head(
         &mut self,
         request: RequestId,
@@ -124,8 +124,9 @@ impl Engine {
         }
     }
 
-    /// Announces the slot's block to the validator client if enough peers have it but the local beacon node still does not, shortly before
-    /// the messages are due. Some clients never request the head, and sign the one from their latest head event.
+    /// Sends the validator client a head event for the slot's block, if enough peers have the block but the local beacon node does not.
+    /// This happens shortly before sync committee messages are due. Some clients never request the head, and instead sign the block from
+    /// their latest head event.
     pub(super) fn pass_on_peers_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(head) = self.peers_head(duty) else { return };
         let now = self.now;
@@ -139,7 +140,8 @@ impl Engine {
         }
     }
 
-    /// Returns the slot's block if only peers have it, and this node's validator client has neither signed nor requested a head.
+    /// Returns the slot's block as a head to announce to the validator client, if enough peers have the block and the local beacon nodes do
+    /// not. Returns `None` once the client has requested a head for its sync committee messages, or has signed one.
     fn peers_head(&self, duty: Duty) -> Option<Head> {
         let heads = &self.duties.get(&duty)?.sync_heads;
         // With fewer peers than this, the older head can still reach the threshold.

@@ -12,7 +12,7 @@ use crate::{Duty, Output};
 pub(super) enum EngineTimer {
     /// Fires when a slot or a duty starts.
     Schedule,
-    /// Fires when the rollback check should query the peers, or has waited long enough.
+    /// Fires when the rollback check should query the peers, or should reassess whether signing may start without further replies.
     RollbackCheck,
     /// Fires when this node's status should be sent to its peers.
     Status,

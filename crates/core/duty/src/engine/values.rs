@@ -77,8 +77,8 @@ impl Engine {
         }
     }
 
-    /// Reports the peers that withheld a value which is no longer needed because another value was decided. Skipped rounds often end before
-    /// all peers have been queried.
+    /// Reports the peers that voted for a value but did not deliver it on request. Called when another value is decided, which ends the
+    /// requests. The report is made here because skipped rounds often end before every peer has been queried for the missing value.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
         for (value, requested) in requests.overdue() {

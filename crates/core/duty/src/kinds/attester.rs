@@ -86,7 +86,7 @@ pub(crate) fn decided_attestation<'a>(view: View<'a>, slot: Slot) -> Option<&'a 
     view.duties.agreement(&Duty::new(slot, DutyKind::Attester))?.decision()?.attestation_data()
 }
 
-/// The key of the validator if it attests in the slot.
+/// Returns the public key of `validator`. Fails if the validator does not attest in `slot`, or if the slot's duties are not known yet.
 pub(super) fn attester(
     view: View<'_>,
     slot: Slot,

@@ -8,8 +8,8 @@ use super::{Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::{Assignment, Duty, DutyKind, Publication, Reason, Signed};
 
-/// The allowed length of an authorization's data, in bytes. Peers may send authorizations up to two epochs ahead, so longer data could
-/// exhaust memory.
+/// The allowed length of the `data` field of a builder authorization, in bytes. This node stores peers' authorizations for up to two epochs
+/// ahead, so without a limit they could exhaust its memory.
 const DATA: std::ops::RangeInclusive<usize> = 1..=cluster::builders::DATA_MAX;
 
 pub(super) struct BuilderRequests;

@@ -16,8 +16,8 @@ use crate::{
     WantedContribution,
 };
 
-/// The duty of signing sync committee selection proofs. Every assignment has one, and a few of the proofs select their validator as an
-/// aggregator.
+/// The duty of signing sync committee selection proofs. Each member signs one proof for each of its subcommittees. A few of the proofs
+/// select their validator as an aggregator.
 pub(super) struct PrepareSyncContribution;
 
 pub(super) struct SyncContribution;
@@ -148,7 +148,8 @@ impl Steps for SyncContribution {
     }
 }
 
-/// For each assignment whose selection proof is complete, returns whether it aggregates in `slot`.
+/// Returns, for each validator and subcommittee, whether the validator is an aggregator in `slot`. Lists only those whose selection proof
+/// has been combined.
 fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
     let members = view.sync_members(slot);
     let sits = |assignment: &Assignment| {

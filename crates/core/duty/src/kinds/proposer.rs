@@ -109,9 +109,12 @@ impl Steps for Proposer {
         }
     }
 
-    /// Selects the block to publish with the complete signature. The signature does not cover blobs or their proofs, and the decided block
-    /// has the right ones. So a peer's signed block is published only if this node has no matching decision. If another node holds the
-    /// payload, that node publishes, unless this one has requested a copy.
+    /// Selects the block to publish with the group signature.
+    ///
+    /// The signature does not cover blobs or their proofs, so a peer's signed block may have wrong ones. The decided block has the right
+    /// ones. A peer's block is therefore published only if this node has no decided block with the signed root.
+    ///
+    /// If another node holds the payload, that node publishes. This node then publishes only if it has requested the full block.
     fn publications(
         &self,
         view: View<'_>,
@@ -144,8 +147,9 @@ impl Steps for Randao {
     }
 }
 
-/// Returns the local beacon node's status for a block's parent. If the announced head is too old to be certainly near the tip, its status
-/// is requested like any other block's, since head events may have stopped.
+/// Returns the local beacon node's status for a block's parent. If the parent is the latest announced head, the head event normally
+/// provides the status. But an old head may no longer be near the tip, since head events may have stopped. Its status is then requested
+/// from the beacon node, as for any other block.
 fn parent_status(view: View<'_>, slot: Slot, agreement: &Agreement, parent: &Root) -> Option<BlockStatus> {
     if is_head_old(view, slot) {
         return agreement.own.blocks.get(parent).copied().flatten();

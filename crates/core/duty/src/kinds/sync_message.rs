@@ -40,7 +40,8 @@ impl Steps for SyncMessage {
     }
 }
 
-/// Returns the block root that each validator's complete sync committee message for the slot signs.
+/// Returns the block root that each validator signed in its sync committee message for `slot`. Lists only messages whose group signature
+/// has been combined.
 pub(super) fn signed_blocks(view: View<'_>, slot: Slot) -> BTreeMap<GroupKey, Root> {
     let blocks =
         view.complete(slot, DutyKind::SyncMessage).filter_map(|(assignment, complete)| {

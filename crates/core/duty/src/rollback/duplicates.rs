@@ -28,7 +28,8 @@ struct Process {
     id: InstanceId,
     /// When the latest query from this peer process arrived.
     last_query_at: Time,
-    /// The first and the last time at which the process was provably running. As proof, the process echoes the timestamps of our replies.
+    /// The earliest and the latest time at which this peer process is proven to have been running. The process proves a time by echoing, in
+    /// its next query, the timestamp of our reply.
     running_span: Option<(Time, Time)>,
 }
 
@@ -112,7 +113,8 @@ fn is_recent(last: Time, now: Time, timeout_ns: i64) -> bool {
     now.0.saturating_sub(last.0) < timeout_ns
 }
 
-/// Extends the time span `known` to include `echo`. The span is the period in which a process is known to have run.
+/// Extends `known`, the period in which a process is known to have run, to include `echo`. `echo` is a timestamp of ours that the process
+/// has sent back, which proves that it was running then.
 fn extend_span(known: Option<(Time, Time)>, echo: Time) -> (Time, Time) {
     known.map_or((echo, echo), |(first, last)| (first.min(echo), last.max(echo)))
 }

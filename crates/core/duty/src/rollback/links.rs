@@ -10,7 +10,7 @@ use qbft::{PeerIndex, Time};
 /// only a peer's queries show that its link is alive.
 #[derive(Debug)]
 pub(crate) struct Links {
-    /// A link counts as broken if the gap between two queries is longer than this.
+    /// Contact with a peer counts as interrupted if more than this time passes between two of the peer's rollback check queries.
     max_gap_ns: i64,
     links: BTreeMap<PeerIndex, Link>,
 }
@@ -22,7 +22,7 @@ struct Link {
 }
 
 impl Links {
-    /// Creates a tracker with no links.
+    /// Creates a tracker that has had no contact with any peer yet.
     pub(crate) fn new(slot_ns: i64) -> Links {
         // Peers send a query every half slot. After an interruption, they resend the last slot's signatures. So a peer can be silent for up
         // to 1.5 slots without any signature being missed.
@@ -36,8 +36,8 @@ impl Links {
         self.links.insert(peer, Link { since, last_query: now });
     }
 
-    /// Takes over the links of this node's previous process after a short restart. `linked_since` holds the time when each peer's link
-    /// began.
+    /// After a short restart, treats contact with each peer in `linked_since` as uninterrupted. `linked_since` holds the time since which
+    /// this node's previous process had been in uninterrupted contact with each peer.
     pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
         for (peer, since) in linked_since {
             self.links.insert(peer, Link { since, last_query: now });

@@ -23,15 +23,15 @@ pub enum DuplicateStatus {
     Newer,
 }
 
-/// Each peer's latest report of another process of this node.
+/// Tracks whether a second process is running with this node's identity, using the latest report from each peer.
 #[derive(Debug)]
 pub(crate) struct OwnDuplicates {
     me: InstanceId,
     faults: usize,
     reports: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
-    /// This process signs no attestation or block before this time, even if the peers stop reporting an older process. A peer that restarts
-    /// may stop reporting the older process while that process still runs.
+    /// Set when peers report that an older process is running with this node's identity. This process signs no attestation or block before
+    /// this time, even if the reports stop. A peer that restarts may stop reporting the older process while that process still runs.
     silent_until: Option<Time>,
     timeout_ns: i64,
 }
@@ -105,7 +105,7 @@ impl OwnDuplicates {
         matches!(self.status, DuplicateStatus::Older | DuplicateStatus::Newer)
     }
 
-    /// Returns the peers that report another process.
+    /// Returns the peers that report a second process running with this node's identity.
     pub(crate) fn reporters(&self) -> Vec<PeerIndex> {
         self.reports.keys().copied().collect()
     }

@@ -36,7 +36,7 @@ use super::Watermarks;
 use crate::clocks::{self, Clocks};
 use crate::window::Window;
 
-/// If the ledger fails to write the raised floors, the write is retried after this delay.
+/// The delay before retrying a failed write of the ledger's floors, the limits at or below which the ledger refuses to sign.
 const RETRY_MS: i64 = 500;
 
 /// The number of other nodes in the cluster, and how many nodes may be faulty.
@@ -50,29 +50,31 @@ pub(crate) struct ClusterSize {
 #[derive(Debug)]
 pub(crate) struct Trust {
     size: ClusterSize,
-    /// When the check began: at the start of this process, or when the ledger was last distrusted.
+    /// When the rollback check began: at the start of this process, or when the node last withdrew its trust in the slashing ledger.
     began: Time,
     /// Why the ledger is trusted, or `None` while it is not trusted.
     trust_reason: Option<TrustReason>,
     /// Each peer's claim: the highest signatures that the peer has seen from this node. Only a peer's first claim counts, so a Byzantine
     /// peer cannot raise the floors again and again.
     claims: BTreeMap<PeerIndex, Watermarks>,
-    /// When each peer's current recording of this node's signatures began. The peer has been running since then. A peer is left out if its
-    /// clock disagrees with the local clock.
+    /// The time since which each peer has been running and recording the signatures that it receives from this node. A peer is left out if
+    /// its clock disagrees with the local clock.
     recording_since: BTreeMap<PeerIndex, Time>,
     /// The time since which each peer has received every message from this node. Peers on an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// Every signature that this node made after this time is covered by the peers' claims. This node stores the claims, so the time stays
-    /// valid even if a peer restarts or changes its reply.
+    /// The time after which every signature made by this node is accounted for in `claims`, the highest signatures that the peers report
+    /// having seen. This node stores those reports, so the time stays valid even if a peer restarts or later reports something else.
     peers_vouched_since: Option<Time>,
-    /// The time by which all earlier processes of this node had ended. If only one peer reports a later signature, the report is capped at
-    /// this time. A slow clock would set the cap too low. So the field is `None` until the peers confirm our clock.
+    /// The time by which all earlier processes of this node had ended. A single peer is believed only about signatures that could have been
+    /// made by this time; a higher report is lowered to that limit. A slow local clock would make the limit too low, so the field is `None`
+    /// until the peers confirm our clock.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer has claimed a source epoch that neither the ledger nor f + 1 peers confirm. The peer may be lying, so the ledger does
-    /// not store that epoch. But if the peer is right, the ledger lacks an attestation. So the peers' replies alone cannot clear the ledger
-    /// for signing.
+    /// Whether a peer reports an attestation from this node with a source epoch that neither the ledger nor f + 1 peers confirm.
+    ///
+    /// The peer may be lying, so the ledger does not store that epoch. But the peer may be right, and then the ledger lacks an attestation.
+    /// While this is set, the peers' replies alone are therefore not enough to trust the ledger.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<PreviousSignatures>,
@@ -188,9 +190,10 @@ impl Trust {
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores a peer's claim: the highest signatures that the peer has seen from this node. Only the peer's first claim counts. The claim
-    /// may show signatures that this process did not send. The ledger might lack those signatures, so this method schedules a write that
-    /// raises the ledger's floors.
+    /// Stores `claimed`, the highest signatures that `peer` says it has seen from this node. Only the peer's first such claim counts.
+    ///
+    /// The ledger may lack any claimed signature that this process did not send. So this method schedules a write that makes the ledger
+    /// refuse to sign at or below those signatures.
     ///
     /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. A claim above `limit` cannot be correct.
     /// Returns whether the claim had to be capped.
@@ -355,8 +358,9 @@ impl Trust {
         }
     }
 
-    /// Returns the time from which the peers' claims cover all of this node's signatures. Returns `None` while too few peers have replied,
-    /// or during the short grace period for the remaining peers.
+    /// Returns the time after which every signature of this node is accounted for in the peers' replies, which list the highest signatures
+    /// that they have seen from it. Returns `None` while too few peers have replied, or during the short grace period for the remaining
+    /// peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
@@ -378,9 +382,11 @@ impl Trust {
         times.get(self.size.faults).copied()
     }
 
-    /// Returns the time when the last peer began to record our signatures. Returns `None` unless every peer's start time is known.
+    /// Returns the time since which every peer has been keeping track of the signatures that it receives from this node. Returns `None`
+    /// unless every peer's start time is known.
     ///
-    /// After that time, a signature is recorded if it reaches even one honest peer. So broken links to the other peers do not matter.
+    /// After that time, a signature that reached even one honest peer shows up in that peer's reply. So it does not matter if connections
+    /// to the other peers were interrupted.
     fn all_peers_recording_since(&self) -> Option<Time> {
         let times: Vec<Time> =
             self.claims.keys().filter_map(|peer| self.recording_since.get(peer)).copied().collect();
@@ -405,7 +411,11 @@ impl Trust {
         Some(assumed_end.max(slot_before_confirmation))
     }
 
-    /// Returns the assumed end time of this node's previous process.
+    /// Returns the time by which the rollback check assumes that this node's previous process had ended. Normally this is when the check
+    /// began.
+    ///
+    /// A cluster that tolerates no faulty node needs enough peers' replies for that assumption. Without them, the time is one epoch later,
+    /// and `None` is returned until two epochs have passed.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.peers_vouched_since.is_some();
@@ -422,17 +432,19 @@ impl Trust {
         Some(after(self.began, window.epoch_ns()))
     }
 
-    /// Returns the deadline for all peers to reply. After the deadline, f + 1 replies are enough.
+    /// Returns until when the rollback check waits for every peer to report the signatures that it has seen from this node. After that, the
+    /// check proceeds with f + 1 replies.
     fn grace_until(&self, window: &Window) -> Time {
         // The grace period is a twelfth of a slot, which is one second on mainnet.
         let grace_ns = window.slot_ns() / 12;
         after(self.began, grace_ns)
     }
 
-    /// If it is time to write new floors to the ledger, returns each validator's floor. The write then counts as in progress. The caller
-    /// must write the floors, and pass the outcome to [`Trust::finish_raising`].
+    /// If a write is due, returns each validator's new floor: the limit at or below which the ledger must refuse to sign. The write then
+    /// counts as in progress. The caller must write the floors, and pass the outcome to [`Trust::finish_raising`].
     ///
-    /// Call this only while the peers' clocks agree with the local clock, because the floors depend on `now`.
+    /// Call this only while the peers' clocks agree with the local clock. The first call's `now` limits how far a single peer can raise the
+    /// floors.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
@@ -460,8 +472,8 @@ impl Trust {
         Some(floors)
     }
 
-    /// Finishes the write that raises the ledger's signing floors. [`Trust::take_floors`] began that write. Returns the validators for
-    /// which peers have seen a signature that the ledger lacked, and those peers.
+    /// Handles the outcome of the ledger write that [`Trust::take_floors`] began, which raises the limits at or below which the ledger
+    /// refuses to sign. Returns the validators for which the ledger lacked a signature, and the peers that reported those signatures.
     ///
     /// `outcome` is the result of `Ledger::reconcile`, or `None` if the write failed and must be retried.
     pub(crate) fn finish_raising(
@@ -484,11 +496,11 @@ impl Trust {
         self.find_lost_signatures(possibly_behind)
     }
 
-    /// Records a *dispute*: a peer claims a higher source epoch than the ledger has, and too few peers confirm the claim.
+    /// Records a *dispute*: a peer reports a higher source epoch than the ledger has, and too few peers confirm it. The ledger might then
+    /// lack an attestation.
     ///
-    /// A dispute means that the ledger might lack an attestation. In the first two epochs of the rollback check, that attestation could
-    /// conflict with new ones, so the node stops trusting the ledger. Later, the attestation is too old to conflict, so the node only
-    /// records the dispute.
+    /// If the rollback check began less than two epochs ago, that attestation could conflict with new ones, so the node stops trusting the
+    /// ledger. After that, the attestation is too old to conflict, so the dispute is only recorded.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -528,7 +540,8 @@ impl Trust {
     }
 }
 
-/// Whether a peer claims a higher source, target or slot than the ledger had before its signing floors were raised.
+/// Whether the signatures that a peer reports in `claim` have a higher source, target or slot than `validator.ledger`. That is what the
+/// ledger held before it was updated with the peers' reports.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
     claimed.exceeds(validator.ledger)

@@ -13,11 +13,12 @@ pub(super) struct Resolved {
     pub(super) proposer_dependent_root: Root,
     /// Whether a head event has shown that these duties have changed.
     pub(super) is_outdated: bool,
-    /// The attesters' previous dependent root, if a head event has shown it to be outdated.
+    /// The former value of `attester_dependent_root`, if a head event has shown it to be outdated.
     pub(super) superseded_root: Option<Root>,
     /// Whether some duty kinds were missing from the beacon node's response. The engine then repeats the request every slot.
     pub(super) is_partial: bool,
-    /// Set if these duties came from a beacon node that was missing blocks they depend on. Holds the first slot in which they apply.
+    /// Set if these duties came from a lagging beacon node, which lacked some of the blocks that determine them. Holds the first slot for
+    /// which this node uses these duties.
     pub(super) lagging_since: Option<Slot>,
     /// The first and last slot of each past period in which this node used duties from a lagging beacon node.
     pub(super) lagged: BTreeMap<Slot, Slot>,
@@ -92,7 +93,7 @@ impl Resolved {
         self.unknown.retain(|kind| previous.unknown.contains(kind));
     }
 
-    /// Whether the duties that this node used in the slot came from a lagging beacon node.
+    /// Whether this node's duties for `slot` came from a lagging beacon node, even if they have been refetched since.
     pub(super) fn lags_in(&self, slot: Slot) -> bool {
         self.lagging_since.is_some_and(|since| since <= slot)
             || self.lagged.range(..=slot).any(|(_, until)| slot <= *until)

@@ -25,9 +25,11 @@ struct Retry {
 }
 
 impl Retries {
-    /// Schedules a retry. The delay equals the time that requests have been failing in the current epoch, so a beacon node that keeps
-    /// failing soon gets only the regular request each slot. Under Gloas, the delay also allows for an epoch's proposers being needed
-    /// before that epoch starts.
+    /// Schedules a retry of the request for the duties of `epoch`. The delay equals the time that requests have been failing in the current
+    /// epoch, so a beacon node that keeps failing soon gets only the regular request each slot.
+    ///
+    /// From Gloas on, an epoch's proposers are needed before the epoch starts. So the delay for a future epoch is shortened to fit the time
+    /// left until then.
     pub(super) fn plan(&mut self, window: &Window, epoch: Epoch, now: Time) {
         let present = window.spec().epoch_of(window.slot_at(now));
         let retry = self.0.entry(epoch).or_insert(Retry { failing_since: now, at: None });

@@ -21,12 +21,12 @@ pub(crate) struct AggregatorView<'a> {
     pub(crate) decided: Option<&'a AttestationData>,
     /// The validators on duty according to the local beacon node, or `None` if not known yet.
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
-    /// Whether each assignment is selected as an aggregator. Only lists assignments whose complete selection proof this node has.
+    /// Whether each validator is selected as an aggregator. Only lists validators whose combined selection proof this node has.
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
     /// The aggregates that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Attestation>>,
-    /// Whether the weaker validation rules apply, which takes at least f + 1 rounds. Smaller aggregates and omitted validators are then
-    /// accepted.
+    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then have
+    /// smaller aggregates, and may leave out validators.
     pub(crate) is_late: bool,
 }
 
@@ -109,14 +109,15 @@ pub(crate) struct ContributionView<'a> {
     pub(crate) slot: Slot,
     /// The sync committee's members according to the local beacon node, or `None` if not known yet.
     pub(crate) members: Option<&'a BTreeMap<GroupKey, SyncMember>>,
-    /// Whether each assignment is selected as an aggregator. Only lists assignments whose complete selection proof this node has.
+    /// For each validator and subcommittee, whether the validator is selected as an aggregator. Only lists those whose combined selection
+    /// proof this node has.
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
-    /// The block root in each validator's complete sync committee message.
+    /// The block root in each validator's sync committee message, for the messages whose group signature has been combined.
     pub(crate) blocks: &'a BTreeMap<GroupKey, Root>,
     /// The contributions that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>,
-    /// Whether the weaker validation rules apply, which takes at least f + 1 rounds. Smaller contributions and omitted validators are then
-    /// accepted.
+    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then have
+    /// smaller contributions, and may leave out validators.
     pub(crate) is_late: bool,
 }
 
@@ -213,11 +214,12 @@ pub(super) fn intrinsic_contributions(
     Ok(())
 }
 
-/// Validates a well-formed value by its size. `is_thin` is whether it has fewer than half the participants of the local value, or `None` if
-/// there is no local value yet.
+/// Validates well-formed aggregates or contributions by their number of participants. `is_thin` is whether the proposed value has fewer
+/// than half the participants of the local value, or `None` if there is no local value yet.
 ///
-/// A node that has just started may not know of any aggregator: validator clients request selections once an epoch, and Charon does not
-/// resend them. Such a node has nothing to request from its beacon node, and its peers need its vote now, so it accepts the value.
+/// A node that knows of no aggregator accepts the value: it has no aggregate to request from its beacon node for comparison, and its peers
+/// need its vote now. This can happen just after startup, because validator clients request selection proofs once an epoch, and Charon does
+/// not resend its partial proofs.
 fn compare(is_thin: Option<bool>, selected: &BTreeMap<Assignment, bool>, is_late: bool) -> Validity {
     match is_thin {
         _ if is_late => Validity::Accept,

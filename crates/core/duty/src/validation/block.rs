@@ -21,7 +21,7 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) randao_reveal: Option<SignatureBytes>,
     /// The status of the block's parent in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) parent: Option<BlockStatus>,
-    /// How many blocks the local beacon node has after the proposed block's parent.
+    /// How many blocks of the local beacon node's chain the proposed block would skip: those between its parent and the duty's slot.
     pub(crate) later_blocks: u8,
     /// Whether this node had received and verified its head block before the attestations of that block's slot were due.
     pub(crate) is_head_timely: bool,
@@ -40,10 +40,12 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) has_own_block_failed: bool,
     /// The payload that the block's parent committed to, if a local beacon node has reported it (Gloas).
     pub(crate) parents_payload: Option<HeadPayload>,
-    /// Whether an honest peer has accepted the block, or an honest leader's round has already failed. A skipped block or a low payment is
-    /// then treated as an honest difference between beacon nodes, and this block as better than none.
+    /// Whether an honest peer has accepted the block, or an honest leader's round has already failed. If so, this node tolerates a proposal
+    /// that skips a block or pays too little. It assumes an honest difference between beacon nodes, and prefers this block to missing the
+    /// proposal.
     pub(crate) is_lenient: bool,
-    /// Whether enough time and rounds have passed that the strict validation rules no longer apply.
+    /// Whether enough time and rounds have passed without a decision that the relaxed validation rules apply. The payload that the block
+    /// builds on is then no longer checked.
     pub(crate) is_late: bool,
     /// Whether an honest node other than the leader has accepted the block.
     pub(crate) is_seconded: bool,
@@ -117,7 +119,8 @@ pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'
     }
 }
 
-/// Compares a valid block with the local beacon node's chain and block.
+/// Checks a valid block against the local beacon node's view. The block must not have a stale parent, drop its parent's payload, or pay too
+/// little compared with the local block.
 fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if is_stale(proposal, view) {
         return Validity::Refuse(Reason::StaleParent);
@@ -132,8 +135,8 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
 
 /// Whether this node validates the block's payment itself, instead of following the peers that have accepted the block.
 ///
-/// A low bid is the only dishonest value from which a leader profits. One honest node without a good block of its own would accept the bid
-/// and so make its peers lenient. Therefore, in the first round, each node that can validate the bid decides for itself.
+/// Proposing a low bid is the only way for a dishonest leader to profit. One honest node without a good block of its own would accept that
+/// bid, and the other nodes would then follow it. So in the first round, each node that can validate the bid decides for itself.
 fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;
@@ -166,8 +169,8 @@ fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
 }
 
-/// Validates the payload that a block builds on when there is no local block, using what the local beacon nodes have reported about its
-/// parent.
+/// Checks that the proposed block builds on the right execution payload. Used when this node has no block of its own to compare with.
+/// Relies instead on what the local beacon nodes have reported about the payload of the block's parent.
 fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     // A payload that is present may have arrived too late to build on. Only a local block would show that, so follow the peers.
     if view.has_own_block_failed && view.is_seconded {
@@ -195,11 +198,12 @@ fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>
     }
 }
 
-/// Whether the block skips too much of the local chain. Skipping one late block is fine: beacon nodes do that deliberately.
+/// Whether the proposed block skips too many blocks of the local chain. Skipping one late block is fine: beacon nodes do that deliberately.
 ///
-/// A timely block has its slot's attestations, so the chain would keep it and orphan the cluster's block. Still, the lenient rules allow
-/// skipping one timely block, because honest nodes can disagree on timeliness. A block that skips two would be orphaned anyway, and would
-/// only put its beacon node on a fork.
+/// Skipping one timely block is normally rejected. That block has its slot's attestations, so the chain would keep it and orphan the
+/// cluster's block. It is allowed if `view.is_lenient` is set, because honest nodes can disagree on timeliness.
+///
+/// Skipping two blocks is rejected even then. Such a block would be orphaned anyway, and would only put its beacon node on a fork.
 fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     let is_own_parent =
         matches!(view.alternative, Alternative::Built(own) if own.parent == proposal.parent_root());
@@ -207,7 +211,8 @@ fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     view.later_blocks >= too_many && !is_own_parent
 }
 
-/// Compares the block's payment with the local block's. The payment is only known for a bid or an empty payload, so any other block passes.
+/// Checks that the block pays the proposer enough, compared with the local block. This node can tell what a block pays only if it contains
+/// a builder's bid, or if its payload is empty. Any other block passes.
 fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let bid = view.bid_gwei;
     if bid.is_none() && !proposal.is_payload_empty() {

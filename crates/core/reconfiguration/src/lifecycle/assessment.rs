@@ -28,14 +28,15 @@ pub enum PeerLock {
     Other,
     /// The peer is behind. Its lock still has key shares that this node no longer uses.
     OldShares,
-    /// The peer's lock has key shares that this node has never had. They may have replaced this node's shares.
+    /// The peer's lock lists a set of key shares that is in neither this node's current lock nor an earlier one. That set may have replaced
+    /// this node's shares.
     OtherShares,
 }
 
 /// How the locks of this node and a peer compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Comparison {
-    /// The peer's lock.
+    /// How the peer's cluster lock relates to this node's.
     pub(super) lock: PeerLock,
     /// For how many slots the peer's lock has differed from this node's.
     pub(super) differing_slots: u64,
@@ -72,10 +73,11 @@ impl Comparison {
 /// alone cannot determine this.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
-    /// The cluster still uses these key shares. Either this node's operator or all peers have confirmed that. A peer confirms it if the
-    /// peer runs the same lock and its own shares have no expiry epoch.
+    /// The cluster still uses these key shares, as confirmed by this node's operator or by all peers. A peer confirms it by running the
+    /// same lock without having stored an expiry epoch for its shares, which a resharing would have set.
     ///
-    /// In any other state, an epoch without attestations proves nothing: nodes with newer shares might just be offline.
+    /// Only in this state can the doppelganger check rely on an epoch without attestations. In any other state, nodes with newer shares
+    /// might exist and just be offline.
     Confirmed,
     /// These peers have not confirmed that our shares are current. Empty in a one-operator cluster, where the user confirms by hand.
     Unconfirmed(Vec<PeerIndex>),
@@ -135,7 +137,8 @@ pub(super) struct Holder {
     pub(super) has_attested: Option<bool>,
 }
 
-/// What an operator must still prove before the old key shares may be deleted.
+/// A requirement that an operator has not been seen to meet since the key shares were replaced. This node keeps its old key shares until
+/// the requirements are met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
     /// The operator's node has not shown that it runs the current lock.
@@ -159,8 +162,8 @@ pub enum Retention {
 }
 
 impl Holder {
-    /// Returns the first thing that this holder is still missing: the current lock, a backup, or the ability to sign. The holder needs all
-    /// three before the old key shares can be deleted.
+    /// Returns the first requirement that this operator does not meet yet: running the current lock, having a backup, or being able to
+    /// sign. The operator must meet all three before the old key shares can be deleted.
     fn lack(&self) -> Option<Lack> {
         if self.lock != PeerLock::Same {
             return Some(Lack::Lock);

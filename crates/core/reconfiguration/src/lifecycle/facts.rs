@@ -92,8 +92,8 @@ pub struct Disk {
     pub needs_restart: bool,
     /// The labels of the stored share bundles, both this node's and its peers'.
     pub share_bundles: Vec<Label>,
-    /// Whether a peer stores a share bundle for this node. A restored node has lost its own copy, and knows of the bundle only from that
-    /// peer.
+    /// Whether a peer stores a share bundle for this node, which is an encrypted copy of this node's new key shares. A node restored from a
+    /// backup no longer has the bundle on its own disk, and knows of it only from that peer.
     pub has_bundle_at_peer: bool,
     /// The pending exits that are signed with the current key shares, but not yet with the next lock's shares. The node signs these exits
     /// again, unless the next lock lowers the threshold.

@@ -16,8 +16,8 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// The time at which the next step must run, even if no input has changed.
     pub wake: Option<Time>,
-    /// Whether the key shares restored from a backup might be outdated. If so, nodes with newer shares might exist and just be offline. An
-    /// epoch without attestations then proves nothing, so the doppelganger check does not count it.
+    /// Whether the key shares restored from a backup might have been replaced. While this is true, the doppelganger check does not count
+    /// epochs without attestations, because nodes with the newer shares might just be offline.
     pub doubts_shares: bool,
     /// Information for the operator. No decision depends on it.
     pub findings: Findings,
@@ -34,8 +34,9 @@ pub enum Action {
     /// Notify the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
     /// blocks. This action is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
-    /// Send the engine the peers that might know of newer key shares. If this node's shares were restored, attestations from these peers do
-    /// not prove that the shares are still valid. This action is sent whenever the set of peers changes. It is not retried.
+    /// Tell the duty engine which peers might know that the key shares were replaced. After a restore from backup, the engine treats peers'
+    /// attestations as proof that this node's shares are still valid, and must ignore these peers. This action is sent whenever the set of
+    /// peers changes. It is not retried.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next cluster lock. Use the same checks as at startup.
     VerifyNext,
@@ -77,7 +78,7 @@ pub enum KeyAction {
 pub struct Findings {
     /// The state of the node's key shares.
     pub shares: SharesState,
-    /// The lock of each other operator.
+    /// For each peer, how its cluster lock relates to this node's.
     pub locks: BTreeMap<PeerIndex, PeerLock>,
     /// The peers whose lock has differed from ours for longer than a normal switch takes.
     pub other_locks: BTreeSet<PeerIndex>,

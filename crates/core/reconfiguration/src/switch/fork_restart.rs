@@ -28,7 +28,8 @@ impl<'a> ForkRestart<'a> {
         ForkRestart { me, nodes, followed, reported, left_to_blocks: 0 }
     }
 
-    /// Whether the two fork schedules diverge so soon that the node must restart without waiting for its turn.
+    /// Whether the node must restart immediately, instead of in the slot assigned to it in the nodes' staggered restart. True if the fork
+    /// schedule that it runs with and the one that its beacon nodes report diverge within `LEAD_EPOCHS` epochs.
     pub fn is_urgent(&self, now: Slot) -> bool {
         let soon = Epoch(self.followed.epoch_of(now).0 + LEAD_EPOCHS);
         self.followed.require_same(self.reported, soon).is_err()

@@ -15,7 +15,8 @@ pub struct Plan {
     pub is_recovered: bool,
     /// The last epoch of the old shares; `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether the operators' signed reports prove that another change has replaced the current key shares.
+    /// Whether the operators' signed reports prove that the current key shares were replaced by a different change from the one that
+    /// produced the next lock.
     pub have_shares_ended: bool,
     /// Whether the new key shares take over the pending exits (see [`carries_exits`](super::carries_exits)).
     pub carries_exits: bool,
@@ -26,10 +27,10 @@ pub struct Plan {
 pub enum Operation {
     /// Move the next lock's directory to the archive. The node does not switch to it.
     ArchiveNextLock,
-    /// Decide which pending exits survive the switch.
+    /// Decide which pending exits survive the switch to the next lock.
     ///
-    /// Before the switch, the node re-signs each pending exit with its new shares. Keep a re-signed exit only if `are_carried` is true and
-    /// the original is still pending.
+    /// Before the switch, the node re-signs each pending exit with its new key shares. Keep a re-signed exit only if this change carries
+    /// exits over (`are_carried`), and the same exit signed with the old shares is still pending.
     SelectExits {
         /// Whether pending exits are carried over to the new key shares. False if the change lowers the threshold, because fewer operators
         /// would then be enough to complete those exits.
@@ -62,8 +63,8 @@ pub enum Operation {
     /// Put the next lock's signing history file in place. The node imports that file into its ledger at the next start, and creates the
     /// ledger if necessary.
     DeclareHistory,
-    /// Transfer the node's data about its peers to the next lock. The peers' watermarks are stored under the peers' new positions, and the
-    /// new peer addresses are moved into place. The old lock's suggestions are deleted.
+    /// Migrate the node's files about its peers to the next lock. The record of each peer's highest signatures is stored under the peer's
+    /// operator index in that lock. The new peer addresses replace the old ones. The old lock's suggestions are deleted.
     CarryOverFiles,
     /// Replace the current cluster lock with the next one.
     ReplaceLock,

@@ -26,7 +26,8 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestations to export. Normally these are a record at the floor, then the records above the floor.
+/// Returns the attestations to export. Normally the first record stands for the floor, the source and target epochs below which the
+/// validator signs nothing new. The records above the floor follow.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];

@@ -151,8 +151,10 @@ impl Merge {
         self.history.raise(watermark);
     }
 
-    /// Forbids each message in our own history that conflicts with an imported record. Normally, a recorded message may be signed again.
-    /// But we may have recorded the message and never signed it. In that case, signing it now could get the validator slashed.
+    /// Blocks re-signing of each message in our own history that conflicts with one of the imported `records`.
+    ///
+    /// The ledger normally allows a recorded message to be signed again. But a message can be recorded without ever having been signed. If
+    /// it conflicts with an imported one, signing it now could get the validator slashed.
     fn forbid_conflicting_own_records(&mut self, records: &[Record]) {
         let conflicting_imports: Vec<&Record> =
             records.iter().filter(|record| self.is_new_and_conflicting(record)).collect();

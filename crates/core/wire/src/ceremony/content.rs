@@ -147,8 +147,9 @@ impl Codec {
     }
 }
 
-/// Returns an operator's share index on the wire. It may differ from the operator's share index in the new lock (docs/protocol/wire.md 1.1,
-/// 6.8).
+/// Returns the number that identifies an operator's key share in ceremony messages: its operator index plus one. After operators are
+/// removed, the resulting cluster lock renumbers the shares without gaps, so its share index may differ from this number
+/// (docs/protocol/wire.md 1.1, 6.8).
 pub(super) fn share_number(peer: PeerIndex) -> u32 {
     u32::from(peer.0) + 1
 }

@@ -12,7 +12,8 @@ use super::{Channel, Codec, proto};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// A message may have `ROOM` bytes per operator, plus `REST` bytes. Honest messages need 160 and 150.
+/// The bytes allowed per operator in a Pedersen message. The size limit is `ROOM` times the number of operators, plus `REST`. An honest
+/// message needs 160 bytes per operator, plus 150.
 const ROOM: usize = 192;
 const REST: usize = 256;
 

@@ -70,7 +70,7 @@ pub(super) struct FrostOpening {
 pub(super) struct FrostShare {
     #[prost(message, optional, tag = "1")]
     pub(super) parties: Option<FrostParties>,
-    /// The recipient's share number, which repeats the target of `parties`.
+    /// The recipient's share number. It duplicates `parties.target`.
     #[prost(uint32, tag = "2")]
     pub(super) member: u32,
     #[prost(bytes = "vec", tag = "3")]

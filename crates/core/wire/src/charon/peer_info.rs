@@ -47,7 +47,8 @@ pub struct PeerInfo {
     pub sole_relays: Vec<u8>,
     /// A bitmask of the peer's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5). Release 0.5.0 sets no bits.
     pub gloas_gaps: u32,
-    /// The latest slot for which the peer's operator has dismissed a missing signature. Release 0.6.0 never reports one.
+    /// The latest slot in which the peer failed to sign and its operator has since dismissed that failure with `status --dismiss`. The
+    /// receiver then dismisses the failure too. Release 0.6.0 never reports one.
     pub repaired_slot: Option<u64>,
     /// Whether the peer can sign the next duty. `None` for Charon, and for releases up to 0.7.0.
     pub ability: Option<Ability>,

@@ -52,8 +52,8 @@ pub(crate) struct PeerInformation {
     /// The epoch of the last fork in the schedule that the node follows.
     #[prost(uint64, optional, tag = "1004")]
     pub(crate) last_fork_epoch: Option<u64>,
-    /// The indices of the nodes that the sender depends on as relays: one entry for each peer that it can reach only through a single other
-    /// node.
+    /// The operator indices of the nodes that the sender depends on as relays. If the sender can reach a peer only through one other node,
+    /// that node is listed, once for each such peer.
     #[prost(bytes = "vec", tag = "1005")]
     pub(crate) sole_relays: Vec<u8>,
     /// Whether the node's ledger has stored a last epoch, after which its key shares will not sign.
@@ -62,11 +62,11 @@ pub(crate) struct PeerInformation {
     /// A bitmask of the node's components that are not known to be ready for Gloas.
     #[prost(uint32, tag = "1007")]
     pub(crate) gloas_gaps: u32,
-    /// Whether the node uses builders' blocks. Set only if its operator has not configured `builder-api`, in which case
-    /// `builder_api_enabled` (field 6) is false.
+    /// Whether the node uses builders' blocks. Only a node whose operator has not configured `builder-api` sends this field. Such a node
+    /// always sends false in `builder_api_enabled` (field 6).
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,
-    /// The latest slot for which the operator has dismissed a missing signature.
+    /// The latest slot in which the node failed to sign and its operator has since dismissed that failure with `status --dismiss`.
     #[prost(uint64, optional, tag = "1009")]
     pub(crate) repaired_slot: Option<u64>,
     /// Whether the node can sign the next duty: 1 if it can, 2 if it is waiting, and 3 if it cannot.

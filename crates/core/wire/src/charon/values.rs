@@ -159,7 +159,8 @@ fn read_set(set: &[u8]) -> Result<BTreeMap<&[u8], &[u8]>, Reject> {
     if entries.is_empty() { Err(Reject::EmptySet) } else { Ok(entries) }
 }
 
-/// Parses a validator key in the format that sets use: `0x` and 96 lower-case hex digits.
+/// Parses a validator's public key as it appears in Charon's per-validator maps of values and partial signatures: `0x` and 96 lower-case
+/// hex digits.
 pub(crate) fn group_key(text: &[u8]) -> Result<GroupKey, Reject> {
     let text = std::str::from_utf8(text).map_err(|_| Reject::Key)?;
     let key: PublicKeyBytes = text.parse().map_err(|_| Reject::Key)?;

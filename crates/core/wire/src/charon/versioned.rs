@@ -15,7 +15,8 @@ pub(super) struct BlockHeader {
 pub(super) enum BlockForm {
     Full = 0,
     Blinded = 1,
-    /// Blinded by the node that holds the block's payload. Only the fast protocol uses this form.
+    /// A full block that one node has blinded for consensus, while that node keeps the payload. Used only in the fast protocol between
+    /// Phalanx nodes, never with Charon.
     Held = 2,
 }
 

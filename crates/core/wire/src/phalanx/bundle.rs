@@ -46,7 +46,8 @@ impl Codec {
         out
     }
 
-    /// Decodes a bundle from the peer `from`. An entry for an unknown validator or committee is refused, and does not affect the others.
+    /// Decodes a batch of partial signatures for one duty (a *bundle*) from the peer `from`. An entry for an unknown validator or committee
+    /// is refused, and does not affect the others.
     ///
     /// # Errors
     /// The bundle cannot be read, is empty, has too many entries, or is for an unknown duty.

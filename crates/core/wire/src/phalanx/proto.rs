@@ -20,7 +20,8 @@ pub(super) struct Instance {
 pub(super) struct WatermarkQuery {
     #[prost(message, optional, tag = "1")]
     pub(super) instance: Option<Instance>,
-    /// The `at_ns` from the peer's last reply, which proves that the sender was running at that time.
+    /// The `at_ns` from the last reply that the querying node received from this query's recipient. It proves to the recipient that the
+    /// querying process was running at that time.
     #[prost(sint64, optional, tag = "2")]
     pub(super) echo_ns: Option<i64>,
     /// Whether the sender wants the watermarks that the peer has recorded for it.

@@ -69,7 +69,8 @@ pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
 /// A closure that reads one bundle entry's fields, and combines them with the shared object into the signed message.
 pub(super) type Join = Box<dyn Fn(&mut Reader<'_>) -> Result<Signed, Reject>>;
 
-/// Decodes a bundle's shared object once, and returns a closure that decodes each of its entries.
+/// Decodes an object that several validators have signed, such as attestation data. A partial signature bundle contains the object once,
+/// followed by one entry per validator. Returns a closure that reads an entry's own fields and combines them with the object.
 pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Join, Reject> {
     if bytes.len() > LONGEST_OBJECT {
         return Err(Reject::Malformed("bundle: a signed object is too long"));

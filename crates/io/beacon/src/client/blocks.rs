@@ -56,8 +56,9 @@ impl Client {
     /// Requests a block for Gloas or later, including the payload if the beacon node builds it locally. `builders` says which builder bids
     /// the beacon node may accept. The other arguments are as for [`Client::produce_block`].
     ///
-    /// Newer beacon nodes accept a POST with `builders` as its body. Older ones accept only a GET, and cannot query builders. So a rejected
-    /// request is retried as a GET only if it lists no builders: going without them is the caller's decision.
+    /// Newer beacon nodes accept a POST with `builders` as its body. Older ones accept only a GET, and cannot query builders. A rejected
+    /// POST is retried as a GET only if `builders` lists no builders. Otherwise the error is returned, and the caller decides whether to
+    /// request a block without builders.
     ///
     /// # Errors
     /// No endpoint produces a block for this slot.

@@ -57,7 +57,8 @@ pub(crate) struct Call {
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) limit: usize,
     pub(crate) timeout: Duration,
-    /// Whether the request keeps running after `timeout`, until its response is no longer useful.
+    /// Whether `timeout` is a soft limit. If true, the request is not cancelled after `timeout`, but keeps running until its response is no
+    /// longer useful.
     pub(crate) is_retried: bool,
     pub(crate) priority: Priority,
     /// The delay before a hedged request goes to the next endpoint. If `None`, it is derived from the first endpoint's usual latency.
@@ -81,13 +82,16 @@ pub(crate) enum PlainerForm {
     FullBlock(String),
 }
 
-/// A rate limit usually covers all routes, so another request would only add load. But a gateway may limit just one route, so the fallback
-/// form is tried once for this many rate-limited requests in a row.
+/// If blinded block requests are rate limited this many times in a row, the full block route is tried once. A rate limit usually covers all
+/// routes, so trying it every time would only add load. But a gateway may limit just one route.
 const RATE_LIMITS_PER_FALLBACK: u32 = 3;
 
 impl PlainerForm {
-    /// Whether retrying in the request's other form may avoid this problem. `was_plainer` is true if the fallback form was the one that
-    /// failed. `rate_limits` counts the rate-limited requests in a row, including this one.
+    /// Whether a request that failed with `problem` is worth retrying in its other form. The two forms are the usual request and the
+    /// fallback that `self` describes, such as an older path or JSON instead of SSZ.
+    ///
+    /// `was_plainer` is true if the fallback was the one that failed. `rate_limits` counts the rate-limited requests in a row, including
+    /// this one.
     pub(crate) fn may_avoid(&self, problem: &Problem, was_plainer: bool, rate_limits: u32) -> bool {
         match self {
             // A missing full block means an empty slot. Retrying would hide that behind the blinded route's rejection.
@@ -106,7 +110,8 @@ impl PlainerForm {
         }
     }
 
-    /// Returns how long this fallback form stays the first choice after it has worked in place of the usual form.
+    /// Returns how long an endpoint is sent this fallback version of a request first, once the normal request has failed there and the
+    /// fallback has worked.
     pub(crate) fn preferred_for(&self) -> Duration {
         match self {
             // A temporary error also leads to this form, and a full block is many times as large.

@@ -19,14 +19,17 @@ pub struct ClientConfig {
     /// The genesis fork version of the cluster's network. Endpoints on other networks are rejected. If `None`, the first endpoint to
     /// respond determines the network.
     pub genesis_fork_version: Option<Version>,
-    /// The expected chain configuration, if known. Endpoints with different constants or different settled forks are rejected.
+    /// The expected chain configuration, if known. An endpoint is rejected if its constants differ, or if its fork schedule differs up to
+    /// `KnownChain::settled`, the last epoch whose forks are certain.
     pub chain: Option<KnownChain>,
     /// The timeout for a query to one endpoint.
     pub timeout: Duration,
     /// The timeout for one endpoint to produce a block, which may include querying builders.
     pub block_timeout: Duration,
-    /// The timeout for one endpoint to accept a submission. For a block, the client waits until this long after the duty ends, and sends
-    /// the block a second time if an endpoint has not responded within this timeout.
+    /// The timeout for one endpoint to accept a submission.
+    ///
+    /// Blocks are an exception. If an endpoint has not responded within this timeout, the block is sent a second time. The client gives up
+    /// only when this much time has passed since the end of the duty.
     pub submit_timeout: Duration,
     /// Whether a query keeps running after its timeout, until its response is no longer useful. Otherwise the timeout cancels the query.
     pub retries_queries: bool,

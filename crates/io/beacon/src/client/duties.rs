@@ -51,8 +51,8 @@ impl Client {
         Ok(all)
     }
 
-    /// Fetches all proposer duties of an epoch, with their dependent root. That root is the same as for the attester duties. If the beacon
-    /// node supports only v1 of the route, it is the last block before the epoch instead.
+    /// Fetches all proposer duties of an epoch, with their dependent root. With v2 of the route, the dependent root is the same as for the
+    /// attester duties. If the beacon node supports only v1, the dependent root is that of the last block before the epoch.
     ///
     /// # Errors
     /// No endpoint responds.

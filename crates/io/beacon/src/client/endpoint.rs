@@ -40,9 +40,11 @@ pub(crate) struct Endpoint {
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
     pub(super) retrier: https::retries::Retrier,
     pub(super) gloas_routes: GloasRoutes,
-    /// The kinds of request that last worked in their fallback form, with the time at which each one switched to it.
+    /// The kinds of request for which this endpoint needed a fallback, such as an older path or JSON instead of SSZ. Each maps to the time
+    /// when it switched to the fallback.
     plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,
-    /// For each kind of request, how often in a row its usual form was rate limited.
+    /// For each kind of request, how many times in a row this endpoint has rate limited it. An immediate retry in the other form (see
+    /// `PlainerForm`) is not counted.
     rate_limits: Mutex<BTreeMap<&'static str, u32>>,
 }
 
@@ -126,12 +128,14 @@ impl Endpoint {
         EndpointFailure { endpoint: self.name.clone(), problem }
     }
 
-    /// Whether this kind of request switched to its fallback form less than `within` ago.
+    /// Whether this endpoint switched to a fallback for this kind of request, such as an older path or JSON instead of SSZ, less than
+    /// `within` ago.
     pub(crate) fn takes_plainer_form(&self, request: &'static str, within: Duration) -> bool {
         self.plainer_forms.lock().get(request).is_some_and(|since| since.elapsed() < within)
     }
 
-    /// Records whether this kind of request worked in its fallback form or in its usual form.
+    /// Records which version of this kind of request worked at this endpoint. `is_plainer` is true for the fallback, such as an older path
+    /// or JSON instead of SSZ, and false for the normal request.
     pub(crate) fn note_form(&self, request: &'static str, is_plainer: bool) {
         let mut plainer_forms = self.plainer_forms.lock();
         if is_plainer {

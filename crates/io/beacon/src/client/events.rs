@@ -87,7 +87,7 @@ struct Listener {
     client: Client,
     topics: Vec<String>,
     connection: Option<Connection>,
-    /// Endpoints not yet tried in this round.
+    /// The endpoints to try next for the event stream. Once all have been tried, the listener backs off and refills the queue.
     to_try: VecDeque<Arc<Endpoint>>,
     delay: Duration,
 }

@@ -35,7 +35,8 @@ impl Client {
         Duration::from_millis(left_ms).max(call.timeout)
     }
 
-    /// Whether the request would keep running after its timeout.
+    /// Whether `call` may keep running after its `timeout` instead of being cancelled. True if it has `is_retried` set, and its response
+    /// would still be useful after the timeout.
     pub(super) fn outlasts_timeout(&self, call: &Call) -> bool {
         self.time_limit(call) > call.timeout
     }

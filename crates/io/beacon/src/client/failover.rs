@@ -135,8 +135,10 @@ impl Client {
         Ok(value)
     }
 
-    /// Races the preferred endpoints, and returns the first valid response. Then tries the reserve endpoints one at a time, as long as
-    /// every queried endpoint is overdue or is itself at fault.
+    /// Races the preferred endpoints, and returns the first valid response.
+    ///
+    /// The reserve endpoints are then tried one at a time, but only while every endpoint queried so far has exceeded its timeout or failed
+    /// a request that a working one would serve. Not having the requested data does not count as such a failure.
     async fn race_endpoints<T: Send>(
         &self,
         order: Order,
@@ -292,8 +294,9 @@ struct InFlight {
     overdue_at: Instant,
 }
 
-/// Awaits the preferred endpoints' outcome. Falls back to the reserve endpoints if the preferred ones are overdue, or fail and are
-/// themselves at fault.
+/// Awaits `preferred`, the request to the preferred endpoints. Falls back to `reserve`, the request to the lower-ranked endpoints, in two
+/// cases: `preferred` takes longer than `overdue_after`, or all its endpoints fail a request that a working one would serve. Not having the
+/// requested data does not count as such a failure.
 async fn or_reserve<T>(
     preferred: impl Future<Output = Outcome<T>>,
     overdue_after: Option<Duration>,

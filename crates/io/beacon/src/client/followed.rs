@@ -44,7 +44,8 @@ struct Followed {
     /// The position of the beacon node whose head event was chosen.
     source: usize,
     since: Instant,
-    /// For each topic, the event that was forwarded to validator clients for this head: its endpoint's position, and its data.
+    /// The event last forwarded to validator clients for `head`, by topic. Each value is the position of the endpoint that sent the event,
+    /// and the event's data.
     sent: BTreeMap<String, (usize, String)>,
 }
 
@@ -64,11 +65,11 @@ impl Heads {
 }
 
 impl Followed {
-    /// Forwards the first event of each topic for the followed head to validator clients. It may come from any endpoint, since the source
-    /// may not support the topic.
+    /// Forwards `event` to validator clients if it is the first of its topic for `self.head`. The event may come from any endpoint, since
+    /// `self.source`, the endpoint whose head was chosen, may not support the topic.
     ///
-    /// With `may_update`, a changed event from the same endpoint or from the source is forwarded too. From Gloas on, a head is announced
-    /// again with its payload.
+    /// With `may_update`, a changed event is forwarded too, if it comes from `self.source` or from the endpoint that sent the previous one.
+    /// From Gloas on, a head is announced again with its payload.
     fn offer(
         &mut self,
         event: &Announcement,
@@ -98,7 +99,8 @@ impl Client {
         announced[position].truncate(KEPT_EVENTS);
     }
 
-    /// Starts following a head that the endpoint at position `source` has announced, and forwards that head's events to validator clients.
+    /// Makes `block`, which the endpoint at position `source` has announced, the chain head that this node uses. Validator clients get head
+    /// events only for that block, including the events that have already arrived.
     pub fn follow_head(&self, source: usize, block: Root, is_optimistic: bool) {
         let Heads { announced, followed, listeners } = &mut *self.inner.heads.lock();
         let head = (block, is_optimistic);
@@ -109,7 +111,8 @@ impl Client {
         }
     }
 
-    /// Subscribes to future events with these topics for the heads that this node follows. A slow reader loses the oldest events.
+    /// Subscribes to future events with these topics, but only for the heads chosen with `follow_head`. A slow reader loses the oldest
+    /// events.
     pub(crate) fn followed_heads(&self, topics: Vec<String>) -> BoxStream<'static, EventItem> {
         let events = self.inner.heads.lock().listeners.subscribe();
         let next = |(mut events, topics): (broadcast::Receiver<(String, String)>, Vec<String>)| async move {

@@ -16,7 +16,8 @@ pub(crate) struct Health {
     latest: Option<(Instant, Problem)>,
     last_response_at: Option<Instant>,
     may_have_restarted: bool,
-    /// How many times the endpoint has recovered from a failure during which it may have restarted.
+    /// How many times the endpoint has responded again after a failure that suggests a restart, such as a broken connection or a timeout. A
+    /// restarted beacon node has lost its subscriptions.
     recoveries: u64,
 }
 
@@ -51,8 +52,8 @@ impl Health {
         self.last_response_at.is_some_and(|at| at > moment)
     }
 
-    /// Records that a request has exceeded `timeout` and is still running. This does not count as a possible restart, because a slow
-    /// endpoint would then be sent all subscriptions again.
+    /// Records that a request has exceeded `timeout` and is still running. Unlike a request that fails with a timeout, this is not taken as
+    /// a sign that the beacon node restarted. Otherwise a slow endpoint would be sent all subscriptions again.
     pub(crate) fn note_overdue(&mut self, started: Instant, timeout: Duration) {
         self.latest = Some((started + timeout, Problem::TimedOut(timeout)));
         if !self.has_responded_since(started) {
@@ -66,8 +67,10 @@ impl Health {
         self.behind.as_ref().or(recent.map(|(_, problem)| problem)).cloned()
     }
 
-    /// Records a request's problem, or its success if `problem` is `None`. Returns whether a different beacon node may now be at this
-    /// address. A slow or busy node is still the same one, and verifying its network again would add load.
+    /// Records a request's problem, or its success if `problem` is `None`.
+    ///
+    /// Returns true if the problem suggests that the beacon node at this address may have been replaced, as after a broken connection. Its
+    /// network must then be verified again. Returns false for a node that is only slow or busy, where verifying again would add load.
     pub(crate) fn note(&mut self, problem: Option<&Problem>, now: Instant) -> bool {
         let Some(problem) = problem.filter(|problem| !problem.is_behind()) else {
             self.failure = None;
@@ -105,7 +108,8 @@ impl Health {
 pub(crate) struct Warnings {
     /// The endpoint states that the client has already warned about.
     pub(crate) states: BTreeSet<State>,
-    /// Whether the caller has logged that the endpoint is unhealthy.
+    /// Whether the code that monitors the endpoints has logged this one as unhealthy. While set, the endpoint's failures cause no further
+    /// warnings.
     pub(crate) is_unwell: bool,
     /// The kinds of request that keep failing, each with the time of its first failure, or `None` once a warning has been logged.
     failing: BTreeMap<&'static str, Option<Instant>>,

@@ -20,8 +20,11 @@ impl Latencies {
         samples.truncate(SAMPLES);
     }
 
-    /// Returns the hedge delay: the 95th percentile latency, clamped between a tenth of `longest` and `longest`. If a heavy request's
-    /// percentile exceeds `longest`, the delay is 1.5 times the percentile, because it would otherwise load two endpoints every time.
+    /// Returns how long to wait before sending a hedged copy of the request to another endpoint. This is the 95th percentile latency,
+    /// clamped between a tenth of `longest` and `longest`.
+    ///
+    /// `is_heavy` marks requests that are expensive to serve. If their percentile exceeds `longest`, the delay is 1.5 times the percentile.
+    /// Clamping it would send such a request to two endpoints every time.
     pub(crate) fn hedge_delay(&self, request: &str, is_heavy: bool, longest: Duration) -> Duration {
         let Some(samples) = self.raced.get(request) else { return longest };
         let mut sorted: Vec<Duration> = samples.iter().copied().collect();

@@ -35,8 +35,8 @@ impl Client {
         self.specs_of(&self.inner.endpoints[..in_use], |_| false).await
     }
 
-    /// Like [`Client::specs`], but also queries idle spares. Once `is_enough` accepts the configurations received so far, waits only
-    /// briefly for the rest.
+    /// Like [`Client::specs`], but also queries the spare endpoints, which are normally unused while the others are healthy. Once
+    /// `is_enough` accepts the configurations received so far, waits only briefly for the rest.
     pub async fn specs_until(
         &self,
         is_enough: impl Fn(&[Option<&Spec>]) -> bool,

@@ -61,7 +61,8 @@ impl Client {
     }
 }
 
-/// Merges the result of the earlier parts with that of the part at index `start`. The more severe result wins.
+/// Merges the results of a list that was sent in several requests. `earlier` is the result so far, and `next` is the result of the request
+/// that begins at list index `start`. The more severe result wins.
 fn join_results<T>(
     earlier: Option<Result<T, Problem>>,
     mut next: Result<T, Problem>,

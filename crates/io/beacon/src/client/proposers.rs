@@ -18,9 +18,10 @@ use crate::error::{EndpointFailure, Error, Problem};
 enum Rejection {
     /// The rejection counts against the endpoint's health.
     Fault,
-    /// The rejection may be legitimate. It is logged, but does not affect the endpoint's health.
+    /// A healthy beacon node may reject this submission, as with builder registrations. The rejection is logged, but does not affect the
+    /// endpoint's health.
     Excused,
-    /// The rejection is ignored, because not every beacon node supports the request.
+    /// Not every beacon node supports this kind of submission, so a rejection is ignored.
     Expected,
 }
 
@@ -39,8 +40,9 @@ impl Client {
         self.send_to_each(&call, Rejection::Fault).await
     }
 
-    /// Sends the fee recipients from Gloas on, when signed preferences ([`Client::submit_proposer_preferences`]) supersede them. Some
-    /// beacon nodes still use them for locally built payloads. Others legitimately reject them.
+    /// Sends the validators' fee recipients to the beacon nodes, for use from Gloas on. In Gloas, signed preferences
+    /// ([`Client::submit_proposer_preferences`]) supersede this request. Some beacon nodes still use it for locally built payloads, and
+    /// others legitimately reject it.
     pub async fn prepare_beacon_proposer_since_gloas(&self, preparations: &[ProposerPreparation]) {
         let path = "/eth/v1/validator/prepare_beacon_proposer";
         let config = &self.inner.config;

@@ -61,8 +61,8 @@ struct Publication {
     ssz: Call,
     /// Whether it is a blinded block, which the beacon node only hands to a relay.
     is_for_relay: bool,
-    /// Whether the request contains all the data. If not, even a healthy beacon node rejects it when it does not have the relay or the
-    /// blobs.
+    /// Whether a beacon node can publish from this request alone. False for a blinded block, and for a payload without its blobs. Even a
+    /// healthy beacon node rejects those if it is not connected to the builder's relay, or does not have the blobs.
     is_complete: bool,
     /// The request in JSON. It is only encoded if an endpoint needs it, because encoding a block as JSON is expensive.
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
@@ -82,18 +82,21 @@ enum Published {
 }
 
 impl Client {
-    /// Records the broadcast validation level that a validator client requested for this slot's block. The strictest request wins. The
-    /// level also applies to later blocks until one has its own request, because other nodes of the cluster may publish a block before our
-    /// validator client submits it.
+    /// Records the broadcast validation level that a validator client requested for this slot's block. If there are several requests for
+    /// the slot, the strictest wins.
+    ///
+    /// The level stays in effect for later slots until a client submits a block for one of them. This is needed because other nodes of the
+    /// cluster may publish a block before our validator client submits it.
     pub fn request_validation(&self, slot: Slot, level: Option<BroadcastValidation>) {
         let mut requested = self.inner.validation.lock();
         let of_others = if requested.slot == slot { requested.level } else { None };
         *requested = RequestedValidation { slot, level: of_others.max(level) };
     }
 
-    /// Returns a clone of this client that reports to `observer`, by endpoint position, whether each endpoint accepted a block or a
-    /// payload. A failure is reported even if the endpoint received a peer's copy. Nothing is reported for an error that may just mean that
-    /// a peer published first.
+    /// Returns a clone of this client that calls `observer` with each endpoint's position and its result for a published block or payload.
+    ///
+    /// Other nodes of the cluster publish the same block. A clear failure is reported even if the endpoint got the block from one of them
+    /// anyway. An error that may just mean that another node published first is not reported.
     ///
     /// A report can arrive after the submission has returned.
     pub fn observing_publications(
@@ -282,8 +285,11 @@ impl Client {
         Err(last_problem)
     }
 
-    /// Reports a delivery to the publication observer. `lasting_problem` is an ambiguous error that persisted while the endpoint did not
-    /// have the block. It counts as a failure only now, because the endpoint's import proves that the block was valid.
+    /// Reports to the publication observer how an endpoint handled our request, once the endpoint has the block.
+    ///
+    /// `lasting_problem` is an error that the endpoint kept returning while it did not have the block. At the time, the error could have
+    /// meant that the block was invalid. The endpoint has since imported the block, which proves it valid, so the error is reported as the
+    /// endpoint's failure.
     fn report_delivery(
         &self,
         endpoint: &Endpoint,
@@ -472,8 +478,8 @@ fn other_encoding(media: MediaType) -> MediaType {
 }
 
 impl Publication {
-    /// Whether the problem proves that the endpoint is faulty. A working beacon node never responds like this, even if it has a peer's copy
-    /// or finds the block invalid.
+    /// Whether `problem` proves that the endpoint is faulty. A working beacon node never causes such a problem, even if it already got the
+    /// block from another node of the cluster or finds the block invalid.
     fn is_failure(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { code: 401 | 403 | 413, .. } => true,
@@ -482,7 +488,8 @@ impl Publication {
         }
     }
 
-    /// Whether the problem counts as a failure if it lasts longer than importing a peer's copy would take.
+    /// Whether `problem` counts as the endpoint's failure if it persists. A brief error may just mean that the endpoint is importing the
+    /// same block, published by another node of the cluster. It counts only if it lasts longer than that import would take.
     fn is_failure_if_lasting(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { message, .. } => self.is_complete && !may_be_importing(message),

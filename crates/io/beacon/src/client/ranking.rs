@@ -13,7 +13,8 @@ use super::health::State;
 pub struct Ranking {
     /// The endpoints that are normally queried.
     pub preferred: Vec<usize>,
-    /// The endpoints that are queried only after all preferred ones have failed through their own fault.
+    /// The endpoints that are queried only after all preferred ones have failed a request that a working endpoint would serve. Not having
+    /// the requested data does not count as such a failure.
     pub reserve: Vec<usize>,
     /// The reserve endpoints that are on another fork. They still get submissions, but only the queries that target them explicitly.
     pub contradicted: Vec<usize>,
@@ -78,7 +79,8 @@ impl Client {
         }
     }
 
-    /// Returns the endpoints' positions in the current query order, followed by the endpoints that are on another fork.
+    /// Returns the endpoints' indices in the configured list, sorted in the current query order. Endpoints that are on another fork come
+    /// last.
     pub fn positions(&self) -> Vec<usize> {
         let mut positions: Vec<usize> = self.ranked().iter().map(|endpoint| endpoint.position).collect();
         let rest = self.receivers().into_iter().map(|endpoint| endpoint.position);
@@ -128,7 +130,8 @@ impl Client {
         [preferred, reserve].concat()
     }
 
-    /// The endpoints that get a submission, in the configured order.
+    /// Returns the endpoints that submissions are sent to, in the configured order. This is all endpoints, unless `at` has restricted this
+    /// client to one.
     pub(super) fn receivers(&self) -> Vec<Arc<Endpoint>> {
         let is_meant = |endpoint: &&Arc<Endpoint>| self.only.is_none_or(|only| only == endpoint.position);
         self.inner.endpoints.iter().filter(is_meant).cloned().collect()
@@ -142,8 +145,10 @@ impl Client {
         if current.is_empty() { behind } else { current }
     }
 
-    /// Updates the metric that shows whether a fallback is used instead of the first configured endpoint. If the caller monitors the
-    /// endpoints, only its ranking counts, so that a single failed request raises no alert.
+    /// Updates the metric that shows whether a fallback is used instead of the first configured endpoint.
+    ///
+    /// After `set_watched`, the metric depends only on whether the first endpoint is ranked as preferred, so that a single failed request
+    /// raises no alert. Otherwise it is also set while that endpoint is unhealthy.
     pub(super) fn show_use_of_first(&self) {
         let is_failing = !self.is_watched() && self.inner.endpoints[0].state() != State::Healthy;
         let is_demoted = !self.inner.ranking.borrow().preferred.contains(&0);

@@ -1,7 +1,8 @@
 //! Records the results of requests, and decides which of them to log.
 //!
-//! A running node assesses its beacon nodes and logs every change in their condition. The client then warns only about what no condition
-//! explains: a kind of submission that a healthy endpoint keeps rejecting. Without such a caller, it warns once about each kind of problem.
+//! A running node monitors its beacon nodes and logs every change in their health itself. This client then warns only about what those logs
+//! do not explain: a kind of submission that a healthy endpoint keeps rejecting. If nothing monitors the beacon nodes, the client warns
+//! once about each kind of problem.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -11,14 +12,16 @@ use super::endpoint::Endpoint;
 use super::health::State;
 use crate::error::Problem;
 
-/// The caller is expected to report a failing endpoint within this many slots, so the client delays its own warning that long.
+/// How many slots this client waits before it warns about a failing endpoint. The code that monitors the endpoints is expected to log the
+/// endpoint as unhealthy within that time, which makes the warning unnecessary.
 const REPORTED_WITHIN_SLOTS: u32 = 3;
 
-/// A problem is recent enough to be given as the cause of an endpoint's new condition for this many slots.
+/// For how many slots an endpoint's last problem can still be reported as the cause of a change in its health.
 const RECENT_SLOTS: u32 = 4;
 
 impl Client {
-    /// Declares that the caller polls the endpoints with [`Client::syncing_at`] from now on, and logs their conditions.
+    /// Tells this client that the caller monitors the endpoints from now on. The caller must poll them with [`Client::syncing_at`] and log
+    /// changes in their health.
     pub fn set_watched(&self) {
         self.inner.is_watched.store(true, Ordering::Relaxed);
         self.show_use_of_first();
@@ -46,7 +49,10 @@ impl Client {
     }
 
     /// Records whether a kind of request failed at an endpoint, and returns whether to log a warning. There is at most one warning until
-    /// the next success. With several endpoints, it is delayed while the caller may still report a condition that explains the failure.
+    /// the next success.
+    ///
+    /// If there are several endpoints and `set_watched` was called, the warning is delayed by `REPORTED_WITHIN_SLOTS` slots. This gives the
+    /// monitoring code time to log the endpoint as unhealthy, which would explain the failure.
     pub fn should_warn(&self, position: usize, request: &'static str, has_failed: bool) -> bool {
         let timeout = if self.is_watched() && self.has_several() {
             REPORTED_WITHIN_SLOTS * self.slot_duration()
@@ -61,7 +67,8 @@ impl Client {
         warnings.fail(request, Instant::now(), timeout)
     }
 
-    /// Logs the problem of a submission or a stream, if it has one.
+    /// Records the result of a submission or an event stream at `endpoint`. `problem` is `None` on success. A failure is logged as a
+    /// warning if `should_warn` allows it, and otherwise at debug level.
     pub(super) fn log_result(&self, endpoint: &Endpoint, request: &'static str, problem: Option<&Problem>) {
         match (self.should_warn(endpoint.position, request, problem.is_some()), problem) {
             (true, Some(problem)) => {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-/// One dispatched event.
+/// One complete event parsed from a server-sent events (SSE) stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Event {
     pub(crate) name: String,

@@ -1,6 +1,9 @@
 //! Sends submissions to every endpoint, because each beacon node reaches different peers. One success is enough, and this applies
-//! separately to each item of a list. If a submission depends on the head, the success must come from an authoritative endpoint
-//! (`Client::authoritative_endpoints`), unless those are all unreachable or one rejects it.
+//! separately to each item of a list.
+//!
+//! If a submission depends on the head, the success must normally come from a preferred endpoint that has the head
+//! (`Client::authoritative_endpoints`). Another endpoint's success counts only if all of those are unreachable, or if one of them rejects
+//! the submission.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,8 +38,9 @@ impl Client {
         self.submit_each(request, authoritative, submit).await
     }
 
-    /// Runs `submit` for all endpoints in parallel, and returns at the first success that counts. The `authoritative` endpoints take
-    /// precedence over the others.
+    /// Runs `submit` for all endpoints in parallel, and returns as soon as one of the `authoritative` endpoints succeeds. Another
+    /// endpoint's success counts only after all authoritative ones have failed, and only if one of them rejected the submission or all are
+    /// unreachable.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,

@@ -7,7 +7,8 @@ use eth::{Epoch, Root, Slot, ValidatorIndex};
 
 use crate::api::block::Block;
 
-/// The number of blocks to cache. Earnings are read about two epochs after the inclusion check.
+/// The number of blocks to cache. Each block is read twice: first to check that the validators' sync committee messages were included, and
+/// about two epochs later to compute earnings. The cache must last until the second read.
 const BLOCKS: usize = 128;
 
 /// The longest bitfield that is cached. This exceeds the sync committee size of every preset.

@@ -79,7 +79,7 @@ pub(crate) async fn submit_aggregates<B: Backend>(
 }
 
 impl<B> App<B> {
-    /// The fork of a slot, if this version supports its aggregates.
+    /// Returns the fork of `slot`. Fails with status 400 if this release of Phalanx does not support that fork's aggregates.
     fn fork_of(&self, slot: Slot) -> Result<Fork, ApiError> {
         let refuse = |error: &dyn std::fmt::Display| {
             ApiError::new(400, "unsupported_fork", format!("slot {slot}: {error}"))

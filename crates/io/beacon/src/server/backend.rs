@@ -85,14 +85,14 @@ pub trait Backend: Clone + Send + Sync + 'static {
         items: Vec<SignedContributionAndProof>,
     ) -> impl Future<Output = Vec<Result<(), ApiError>>> + Send;
 
-    /// Streams the future heads that the cluster signs even though the local beacon node has not announced them. They are sent to the
-    /// validator client as `head` and `head_v2` events.
+    /// Subscribes to new heads that the cluster's other nodes have, but that the local beacon node has not announced. They are sent to the
+    /// validator client as `head` and `head_v2` events, so that it signs the same head as the rest of the cluster.
     fn peers_heads(&self) -> BoxStream<'static, HeadEvent> {
         Box::pin(futures::stream::empty())
     }
 
-    /// Returns the head that sync committee members sign in the current slot. This is `local`, the beacon node's verified head, unless the
-    /// cluster needs a different one.
+    /// Returns the head that sync committee members sign in the current slot. This is `local`, the beacon node's verified head, unless this
+    /// node must sign a different head so that its partial signatures match its peers'.
     fn current_sync_head(&self, local: Root) -> impl Future<Output = Root> + Send {
         async move { local }
     }

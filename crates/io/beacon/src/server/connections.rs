@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 /// Never close a connection that was idle for less than this: a request may be in flight.
 const IDLE_MIN: Duration = Duration::from_secs(1);
-/// How often a waiting connection looks for an idle one to close.
+/// While the server is at its connection limit and a new connection is waiting, how often it looks for an idle connection to close.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) struct ConnectionLimiter {

@@ -24,7 +24,8 @@ use crate::error::Problem;
 
 /// An SSE comment is sent as a keep-alive after this long without an event, so that both sides can detect a dead connection.
 const COMMENT_EVERY: Duration = Duration::from_secs(15);
-/// The stream starts after the request timeout divided by this number, even if no beacon node has responded.
+/// Limits how long an event subscription waits for a beacon node to respond, as a fraction of the request timeout (1/n). After that, the
+/// stream to the validator client starts anyway.
 const RESPONSE_SHARE: u32 = 8;
 const TOPICS_MAX: usize = 32;
 

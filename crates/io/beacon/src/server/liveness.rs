@@ -53,7 +53,7 @@ pub(crate) async fn liveness<B: Backend>(
 }
 
 impl<B: Backend> App<B> {
-    /// The liveness that the beacon node reports.
+    /// Queries the beacon node for whether each validator in `indices` was live in `epoch`.
     async fn liveness_of(
         &self,
         epoch: Epoch,

@@ -74,11 +74,13 @@ pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<R
     Ok(([(CONTENT_TYPE, MediaType::Json.as_str())], body).into_response())
 }
 
-/// `GET /eth/v1/beacon/blocks/head/root`: returns the block that sync committee members sign. It is never cached, and a slow beacon node
-/// does not delay it, because the next one is queried as well. Prysm sends one request per validator, all at once. These share one upstream
-/// query, since that many would delay the beacon node's contributions.
+/// `GET /eth/v1/beacon/blocks/head/root`: returns the root of the block that sync committee members sign. The response is never cached. A
+/// slow beacon node does not delay the response, because the next beacon node is queried as well.
 ///
-/// If the beacon node's head is verified, it is replaced by the head that the cluster signs.
+/// Prysm sends one request per validator, all at once. These requests share one upstream query, because so many separate queries would
+/// delay the beacon node's sync contributions.
+///
+/// If the beacon node's head is verified (not optimistic), the response contains the head that the cluster signs instead.
 pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Json<Value>, ApiError> {
     let send = || async {
         let mut response = app.client.head_root_json().await?;

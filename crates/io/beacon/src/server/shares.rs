@@ -103,7 +103,7 @@ impl Shares {
         *json = RawValue::from_string(changed).expect("only strings were replaced, by strings");
     }
 
-    /// The ids that are group keys of this cluster.
+    /// Parses `ids` as validator public keys, and returns the keys that belong to this cluster's validators. Other IDs are ignored.
     pub(crate) fn requested_groups(&self, ids: &[String]) -> BTreeSet<GroupKey> {
         let keys = ids.iter().filter_map(|id| id.parse().ok()).map(GroupKey);
         keys.filter(|group| self.shares.contains_key(group)).collect()

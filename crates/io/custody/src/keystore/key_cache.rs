@@ -87,8 +87,8 @@ impl<'a> KeyCache<'a> {
         Some(count)
     }
 
-    /// Writes the known decryption keys to the file, unless there are just as many as were `loaded` from it. Deletes the file if it would
-    /// save no derivation.
+    /// Writes the known decryption keys to the cache file. `loaded` is the number of keys that were read from that file. If the number is
+    /// unchanged, nothing is written. Deletes the file if opening it would take as many key derivations as opening the keystores directly.
     ///
     /// The file is neither synced nor replaced atomically, because a damaged cache only slows down one startup.
     pub(super) fn save(&self, path: &Path, loaded: usize) -> Result<(), Error> {
@@ -114,7 +114,8 @@ impl<'a> KeyCache<'a> {
         write_once(path, &file, 0o600)
     }
 
-    /// Returns the keystore's entry and its decryption key, if a known key opens it.
+    /// Tries to decrypt the keystore with a decryption key that is already known, without running a key derivation. On success, returns the
+    /// keystore's cache entry and that key.
     fn opened(&self, found: &'a FoundKeystore) -> Option<(Entry<'a>, Key)> {
         for uses_passphrase in [false, true] {
             if let Some(entry) = self.entry(found, uses_passphrase)

@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 pub struct UrgentValidators(Arc<Mutex<VecDeque<GroupKey>>>);
 
 impl UrgentValidators {
-    /// The maximum length of the list. The node refreshes the list as keystores are decrypted.
+    /// The maximum number of validators that can be listed for priority keystore decryption. The node refreshes the list as keystores are
+    /// decrypted.
     pub const MOST: usize = 64;
 
     /// Replaces the list with the first [`MOST`](Self::MOST) of these validators, which must be sorted most urgent first.

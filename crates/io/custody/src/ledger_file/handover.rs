@@ -31,8 +31,8 @@ pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Re
 }
 
 impl State<'_> {
-    /// Stores or removes the handover, which is the last epoch in which the key shares may sign. The handover is the only row of the table
-    /// `turn`. Also updates the ledger's digest.
+    /// Stores or removes the last epoch in which the key shares may sign (the handover epoch), and updates the ledger's digest. The SQLite
+    /// table `turn` holds this epoch in its only row.
     pub(super) fn change_handover(
         &mut self,
         connection: &Connection,

@@ -241,7 +241,8 @@ impl TaskContext {
         }
     }
 
-    /// Marks peers whose address leads to their running node instead of a ceremony.
+    /// Spawns a task that marks each peer received on `other_programs` as not taking part in the ceremony. Dialling such a peer has reached
+    /// the operator's running node, rather than the operator's ceremony process.
     fn report_other_programs(&self, mut other_programs: mpsc::Receiver<PeerIndex>) {
         let peers = self.peers.clone();
         let shutdown = self.shutdown.clone();

@@ -24,7 +24,7 @@ struct Waiting {
     messages: BTreeMap<(QueueKey, u64), (IncomingMessage, OwnedSemaphorePermit)>,
     /// How many messages have been received.
     count: u64,
-    /// The key that was served last.
+    /// The peer, channel and subject of the message that was dequeued last. The round-robin continues after this key.
     last: Option<QueueKey>,
 }
 
@@ -58,7 +58,8 @@ impl Waiting {
         self.messages.insert((key, number), incoming);
     }
 
-    /// Removes and returns the oldest message of the next key, in round-robin order.
+    /// Removes and returns the next message. Messages are grouped by peer, channel and subject. The groups take turns in round-robin order,
+    /// and each yields its oldest message.
     fn take(&mut self) -> Option<(IncomingMessage, OwnedSemaphorePermit)> {
         let after = |last| self.messages.range((Excluded((last, u64::MAX)), Unbounded)).next();
         let next = *self.last.and_then(after).or(self.messages.first_key_value())?.0;

@@ -20,7 +20,7 @@ pub(crate) struct PeerState {
     pub(crate) is_connected: bool,
     /// The session ID of the stream on which the peer sends us sync reports.
     pub(crate) reports: Option<u64>,
-    /// The session ID of the stream on which the peer accepts our sync reports.
+    /// The session ID of the stream on which we report our ceremony step to the peer (the sync protocol), and receive the peer's responses.
     pub(crate) responses: Option<u64>,
     /// Whether the peer's last report was for this ceremony.
     pub(crate) is_admitted: bool,
@@ -127,7 +127,8 @@ pub(crate) async fn forward_events(peers: PeerTable, inbox: Arc<Inbox>, node: mp
     }
 }
 
-/// Sends an event as soon as the channel has room for it. A large one needs an empty channel.
+/// Sends an event as soon as the channel has room for it. An event with a message larger than `LARGE` waits until the channel is empty,
+/// which limits the memory used by queued messages.
 async fn send(node: &mpsc::Sender<Event>, event: Event) -> Result<(), SendError<()>> {
     let is_large = matches!(&event, Event::Message(incoming) if incoming.bytes.len() > LARGE);
     let room = if is_large { node.max_capacity() } else { 1 };

@@ -24,8 +24,9 @@ use crate::streams::Control;
 
 /// Timeout for a peer to read a message and respond. Charon nodes take up to a minute (docs/protocol/wire.md 2.4).
 const TIMEOUT: Duration = Duration::from_secs(62);
-/// Maximum number of per-validator messages in flight to one peer, far below the peer's stream limit. They may arrive in any order, but
-/// Charon nodes only get the next validator's messages once they have finished with the previous validator.
+/// Maximum number of per-validator messages in flight to one peer, far below the peer's stream limit. Parallel messages may arrive in any
+/// order. Charon handles one validator at a time, so a Charon peer is only sent a validator's messages once it has finished the previous
+/// validator.
 const PARALLEL: usize = 32;
 /// Maximum size of an endorsement response.
 const MAX_RESPONSE_BYTES: usize = 1 << 10;
@@ -43,7 +44,8 @@ pub(crate) struct Shared {
     pub(crate) shutdown: CancellationToken,
     /// The runtime for delivery tasks, stored because `send` may be called from a thread outside it.
     pub(crate) runtime: Handle,
-    /// A cancellation token for each subject's latest message, used when a newer message replaces it.
+    /// A cancellation token for the latest message to each peer, on each channel and about each `Subject` (what the message is about). A
+    /// newer message with the same key cancels the delivery of the older one.
     pub(crate) in_flight: Mutex<BTreeMap<(PeerIndex, Channel, Subject), CancellationToken>>,
     /// Limits the parallel messages of [`Subject::PerValidator`] to each peer.
     pub(crate) slots: BTreeMap<PeerIndex, Semaphore>,
@@ -70,7 +72,8 @@ impl CeremonySender {
         self.0.tasks.spawn_on(delivery, &self.0.runtime);
     }
 
-    /// Cancels the last message of the same subject.
+    /// Cancels the delivery of the previous message with the same recipient, channel and subject as `outgoing`. Stores `cancel`, so that
+    /// the next such message can cancel `outgoing` in turn.
     fn cancel_previous(&self, outgoing: &OutgoingMessage, cancel: CancellationToken) {
         let subject = (outgoing.to, outgoing.channel, outgoing.subject);
         let mut in_flight = self.0.in_flight.lock();

@@ -46,7 +46,7 @@ pub(super) struct Lease {
     pub(super) outer: SocketAddrV4,
     /// True if a Phalanx node requested this mapping. A port that the operator forwarded manually is used, but never changed or removed.
     pub(super) is_ours: bool,
-    /// When the router granted the mapping, and its lifetime in seconds.
+    /// When the router granted the mapping. The mapping lasts for `lifetime_s` seconds from then.
     pub(super) granted: Instant,
     pub(super) lifetime_s: u32,
     /// The router's NAT-PMP or PCP epoch time when it granted the mapping. That clock resets when the router loses its mappings.

@@ -43,7 +43,8 @@ const SERVICES: [&str; 5] = [
     "urn:dslforum-org:service:WANPPPConnection:1",
 ];
 
-/// The `AddPortMapping` error codes that a different request may avoid.
+/// The UPnP error code for invalid arguments. After `AddPortMapping` fails with this code or one of the codes below, a request with
+/// different parameters may still succeed.
 const INVALID_ARGUMENTS: u16 = 402;
 const ACTION_FAILED: u16 = 501;
 const NOT_AUTHORIZED: u16 = 606;

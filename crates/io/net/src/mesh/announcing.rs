@@ -14,7 +14,8 @@ use crate::address::{
     with_twins,
 };
 
-/// Maximum number of addresses announced. Earlier releases keep an arbitrary 16 per peer, including the configured ones.
+/// Maximum number of addresses that this node announces. Earlier releases store only 16 addresses per peer, including the configured ones,
+/// and choose arbitrarily if there are more.
 const ANNOUNCED: usize = 12;
 
 /// How often the addresses are re-announced while some peer has no direct connection. libp2p may send an announcement on a dead connection.
@@ -24,7 +25,8 @@ const RESEND_INTERVAL: Duration = Duration::from_secs(10);
 const EXPOSURE_VALID_FOR: Duration = Duration::from_secs(5);
 
 impl Driver {
-    /// Returns this node's address as observed by each responsive peer and relay, with each one's newest connection first.
+    /// Returns the addresses at which responsive peers and relays observe this node, one per connection. If a peer or relay has several
+    /// connections, its newest comes first.
     fn sightings(&self) -> Vec<(PeerId, Sighting)> {
         let now = Instant::now();
         let of_peer = |peer| {
@@ -72,7 +74,8 @@ impl Driver {
         }
     }
 
-    /// Leaves out the public addresses that a VPN hides.
+    /// Removes from `listening` the public addresses that this machine's outgoing traffic does not reveal, unless the operator configured
+    /// them. Announcing such an address would expose a home IP address that a VPN hides.
     fn without_hidden(&mut self, mut listening: Vec<Multiaddr>) -> Vec<Multiaddr> {
         if !listening.iter().any(is_public) {
             return listening;
@@ -84,7 +87,8 @@ impl Driver {
         listening
     }
 
-    /// Pushes this node's addresses to the connected peers, if they may be missing one.
+    /// Sends this node's addresses to the connected peers in an identify push. Does so only if the current addresses have not been pushed
+    /// yet, or every `RESEND_INTERVAL` while some peer has no direct connection.
     pub(super) fn push_addresses(&mut self) {
         let lacks_peer = || self.members.peers.others().any(|peer| !self.is_direct(peer));
         if self.pushed.is_none_or(|pushed| pushed.elapsed() >= RESEND_INTERVAL && lacks_peer()) {

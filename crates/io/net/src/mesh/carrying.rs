@@ -88,7 +88,8 @@ impl Driver {
         Ok(inbound)
     }
 
-    /// Removes the subprotocols that are shut down. Guests that have no other subprotocol will be disconnected.
+    /// Removes the subprotocols (side channels on this host's connections) that have shut down. Schedules the disconnection of each guest
+    /// (a peer from outside the cluster) that belongs to no remaining subprotocol.
     pub(super) fn close_subprotocols(&mut self) {
         for subprotocol in self.subprotocols.extract_if(.., |subprotocol| subprotocol.shutdown.is_cancelled())
         {
@@ -101,7 +102,8 @@ impl Driver {
         }
     }
 
-    /// Disconnects the guests whose last subprotocol closed at least `LINGER` ago.
+    /// Disconnects each guest (a peer from outside the cluster) whose last subprotocol closed at least `LINGER` ago. A subprotocol is a
+    /// side channel, and is all that a guest may use.
     pub(super) fn remove_guests(&mut self) {
         let now = Instant::now();
         for (peer, _) in self.departures.extract_if(.., |_, due| *due <= now).collect::<Vec<_>>() {
@@ -130,7 +132,8 @@ impl Driver {
         &self.swarm.behaviour().gate.visitors
     }
 
-    /// Closes all expired visitor connections, and also the `replaced` one if given.
+    /// Closes the visitor connections that have reached their time limit, and also `replaced` if given. A visitor is a node that connects
+    /// briefly to ask whether its cluster lock has been replaced.
     pub(super) fn end_visits(&mut self, replaced: Option<ConnectionId>) {
         for connection in self.visitors().take_ended(Instant::now()).into_iter().chain(replaced) {
             self.swarm.close_connection(connection);

@@ -68,22 +68,25 @@ pub(crate) struct Driver {
     pub(super) unreachable: UnreachablePeers,
     /// The connections of each peer and guest that has any.
     pub(super) connections: BTreeMap<PeerIndex, Links>,
-    /// The current session number of each connected peer and guest.
+    /// The session number of each connected peer and guest (a peer from outside the cluster). The number changes when a new session starts,
+    /// for example after a reconnect.
     pub(super) sessions: ConnectedPeers,
     last_session: u64,
-    /// Connections to peers' nodes that have different key shares, oldest first. Only the recovery protocol uses them.
+    /// Each peer's recovery links, oldest first. A recovery link is a connection to a node that has the peer's identity, but runs another
+    /// generation of the cluster's key shares. Only the recovery protocol uses these connections.
     pub(super) recovery_links: BTreeMap<PeerIndex, Vec<RecoveryLink>>,
     pub(super) to_host: HostSenders,
     pub(super) subprotocols: Vec<Opening>,
     pub(super) subprotocol_ends: FuturesUnordered<WaitForCancellationFutureOwned>,
     subprotocol_requests: mpsc::Receiver<Request>,
-    /// When to disconnect each guest whose subprotocols have all closed.
+    /// When to disconnect each guest that has no open subprotocol left. A guest is a peer from outside the cluster, and may only use
+    /// subprotocols (side channels).
     pub(super) departures: BTreeMap<PeerIndex, Instant>,
     refused: Option<mpsc::Sender<PeerId>>,
     dial_requests: mpsc::Receiver<PeerIndex>,
     pub(super) purpose: Purpose,
     pub(super) metrics: Metrics,
-    /// A dummy set of metrics for guests, which is never exported.
+    /// Dummy metrics for guests (peers from outside the cluster). These metrics are never exported.
     guest_metrics: Metrics,
 }
 
@@ -122,8 +125,8 @@ pub(super) const HEAD_START: Duration = Duration::from_millis(250);
 /// The interval of the driver's periodic work, such as checking for connections with overdue pings.
 const TICK: Duration = Duration::from_millis(500);
 
-/// How long to keep retrying an extra listen port that was in use. This process's previous host keeps its UDP port until its connections
-/// have drained.
+/// How long to keep retrying an automatically added listen address (QUIC or dual-stack) whose port was in use. A libp2p host that this
+/// process has just stopped keeps its UDP port until its connections have drained.
 const BUSY_FOR: Duration = Duration::from_secs(10);
 
 impl Driver {

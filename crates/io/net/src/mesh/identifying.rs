@@ -11,7 +11,8 @@ use super::driver::{AVOID_FOR, Driver};
 use super::sightings::Sighting;
 use crate::config::{Purpose, announced_shares};
 
-/// During `Limits::eager_start`, how long to avoid an address at which another program responds. The right program is about to replace it.
+/// How long to stop dialling a peer's address during `Limits::eager_start`, after the wrong process of that operator responded there, such
+/// as a key ceremony. The time is short because the operator's node is about to take over that address.
 const EAGER_AVOID_FOR: Duration = Duration::from_millis(200);
 
 impl Driver {
@@ -52,8 +53,11 @@ impl Driver {
         }
     }
 
-    /// Handles a connection to another program with the peer's key, which must not be treated as a cluster member. If it is a node with
-    /// different key shares, the connection becomes a recovery link. Otherwise it is closed.
+    /// Handles a connection to a process that has the peer's identity key but a different `Purpose`, such as a key ceremony. That process
+    /// must not be treated as a cluster member.
+    ///
+    /// If the process is a node with another generation of key shares, the connection is kept for the recovery protocol only (a recovery
+    /// link). Otherwise the connection is closed.
     fn on_other_program(
         &mut self,
         peer: PeerIndex,
@@ -80,7 +84,8 @@ impl Driver {
         }
     }
 
-    /// Avoids the connection's address for a while, because the operator's host that matches this one's purpose may be at another address.
+    /// Stops dialling this connection's address for a while, because it led to the wrong process of the peer's operator. The right process,
+    /// which has the same `Purpose` as this host, may be listening at another address.
     fn avoid_other_program(&mut self, peer: PeerIndex, connection: ConnectionId) {
         let address =
             self.links_of(peer).find(|link| link.id == connection && link.is_dialled && !link.is_relayed());

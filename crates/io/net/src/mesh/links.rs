@@ -27,7 +27,7 @@ enum Pinging {
     Once,
     /// Pings are suspended. The last one succeeded at this time.
     Held(Instant),
-    /// Pings are suspended, but must resume now.
+    /// Pings were suspended, but the connection may have failed since. `pace_pings` will resume them.
     Doubted,
 }
 
@@ -56,7 +56,8 @@ pub(super) struct Link {
     pub(super) sighting: Option<Sighting>,
     /// True if the peer offers to act as a relay on this connection.
     pub(super) relays: bool,
-    /// True once the peer's identify message has announced a purpose that is compatible with this host's.
+    /// True once the peer's identify message has shown that the remote host has a compatible `Purpose`. For example, both hosts run the
+    /// same cluster, or both run a key ceremony.
     pub(super) is_identified: bool,
     /// True if messages of the current session may be in flight on this connection.
     is_used: bool,
@@ -105,7 +106,8 @@ impl Link {
         }
     }
 
-    /// Resumes suspended pings, and stops counting the messages since the last one as proof that the connection works.
+    /// Marks a connection whose pings are suspended, so that pinging resumes. Resets `last_alive` to the last successful ping, so messages
+    /// received after that ping no longer prove that the connection works.
     fn doubt(&mut self) {
         if let Pinging::Held(since) = self.pinging {
             (self.last_alive, self.pinging) = (Some(since), Pinging::Doubted);
@@ -125,7 +127,8 @@ pub(super) struct RecoveryLink {
     /// The hash prefix of the key shares that the remote node announced.
     pub(super) shares: [u8; 8],
     pub(super) since: Instant,
-    /// The session number, by which subprotocols distinguish this recovery link from the next.
+    /// A number that is unique to this connection. Subprotocols see it as the peer's session number, so they notice when another connection
+    /// replaces this one.
     pub(super) session: u64,
 }
 
@@ -135,7 +138,8 @@ pub(super) struct Links {
     /// All connections to the peer, oldest first.
     pub(super) all: Vec<Link>,
     chosen: Option<(ConnectionId, Route)>,
-    /// When the current session started.
+    /// When the current session with the peer started. A new session starts whenever messages may have been lost, for example after a
+    /// reconnect, and makes senders retry.
     session: Option<Instant>,
 }
 
@@ -144,7 +148,8 @@ pub(super) struct Links {
 pub(super) enum NewSession {
     /// The peer has connected, and may have restarted.
     Connected,
-    /// Messages may be stuck on a connection with an overdue ping, while another connection works.
+    /// A connection that carried messages has an overdue ping, while another connection works. Messages may be stuck on the first one, so a
+    /// new session is started to resend them.
     Stuck,
 }
 
@@ -158,7 +163,8 @@ impl Links {
         self.all.iter().find(|link| self.chosen == Some((link.id, link.route)))
     }
 
-    /// Removes a connection. If it had failed, the session ends too, because messages sent on it may have been lost.
+    /// Removes a connection. If it carried messages and its pings were failing, those messages may have been lost. The session with the
+    /// peer then ends, so that senders retry in a new session.
     pub(super) fn remove(&mut self, id: ConnectionId) -> Option<Link> {
         let link = self.all.extract_if(.., |link| link.id == id).next()?;
         if link.is_used && link.failed_pings > 0 {
@@ -167,7 +173,8 @@ impl Links {
         Some(link)
     }
 
-    /// Handles a connection that turned out to lead to another node. Ends the session if its streams may be open on that connection.
+    /// Handles a connection that turned out to lead to a different node than expected. If streams to the peer may be open on that
+    /// connection, ends the session with the peer, so that senders retry in a new session.
     pub(super) fn distrust(&mut self, id: ConnectionId) {
         if self.all.iter().any(|link| link.id == id && link.is_used) {
             self.end_session();
@@ -179,12 +186,14 @@ impl Links {
         self.session = None;
     }
 
-    /// Chooses the connection that carries the peer's messages.
+    /// Chooses the connection that carries messages to the peer. The criteria, most important first, are:
     ///
-    /// Connections without an overdue ping are preferred, then direct ones. TCP is preferred to QUIC, because the kernel does its work and
-    /// reports immediately when the peer's process exits. Messages stay with their relay while it works. Among equal connections the newest
-    /// wins, because a restarted peer's old ones are dead. But a second connection in the same session does not replace the first, so that
-    /// only one has to be monitored.
+    /// 1. No overdue ping.
+    /// 2. Direct rather than relayed.
+    /// 3. TCP rather than QUIC. TCP runs in the kernel, which also reports immediately when the peer's process exits.
+    /// 4. The same route as before, so that messages keep using a relay while it works.
+    /// 5. The newest connection, because a restarted peer's old connections are dead. But a connection opened within `Limits::same_session`
+    ///    of the session's start does not replace the chosen one, so that only one has to be monitored.
     pub(super) fn choose(&mut self, now: Instant, limits: &Limits) -> Option<NewSession> {
         let before = self.chosen.map(|(_, route)| route);
         let is_new =
@@ -220,8 +229,8 @@ impl Links {
     /// Suspends pings while the peer's messages show that it is alive, and returns the connections whose ping pace must change. `arrivals`
     /// has the time of the latest new message on each connection.
     ///
-    /// A Phalanx node sends a status every second. As soon as one is overdue, pings resume on all its connections, so a working spare has
-    /// responded by the time a dead connection counts as late.
+    /// A Phalanx peer sends a status message every second. As soon as a status is overdue, pings resume on all connections to that peer. So
+    /// by the time a dead connection's ping is overdue, a working spare connection has already responded and can take over.
     pub(super) fn pace_pings(
         &mut self,
         arrivals: &BTreeMap<ConnectionId, Instant>,
@@ -268,8 +277,11 @@ impl Links {
         changes
     }
 
-    /// Records the arrivals. A peer that moves its messages off this node's connection has found that it fails in one direction, which a
-    /// proxy can hide from TCP. The earlier arrivals then prove nothing, and only pings count on all but the peer's new connection.
+    /// Records when the latest message arrived on each connection.
+    ///
+    /// If the peer stops sending on the connection that this node uses and switches to another, the peer has found the first one broken in
+    /// one direction. A proxy can hide such a failure from TCP. Earlier messages then prove nothing, so every connection except the peer's
+    /// new one must be confirmed by pings again.
     fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Instant>) {
         let before = self.latest_receiver().filter(|link| link.is_used).map(|link| link.id);
         for link in &mut self.all {

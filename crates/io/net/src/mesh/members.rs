@@ -8,10 +8,11 @@ use qbft::PeerIndex;
 
 use crate::peer_map::PeerMap;
 
-/// The name of every guest in the log.
+/// The name that the log shows for any guest, which is a peer from outside the cluster.
 const GUEST: &str = "guest";
 
-/// A host's peers and guests, by index. Each guest gets an index that no peer uses, which is meaningless outside the driver.
+/// Maps indices to a host's cluster peers and its guests (peers from outside the cluster). Each guest gets an index that no cluster peer
+/// uses. A guest's index is only meaningful inside `Driver`, the task that owns the connections.
 pub(super) struct Members {
     pub(super) peers: Arc<PeerMap>,
     guests: BTreeMap<PeerIndex, PeerId>,

@@ -25,17 +25,20 @@ use crate::multiplexer::{Connection, Window, Yamux};
 /// The offset of a protocol name's first byte in a stream. It follows `/multistream/1.0.0`, a line feed, and the length prefixes of that
 /// line and of the name.
 const PLACE: usize = 21;
-/// The first byte of Charon's old protocol name on the wire.
+/// The first byte, on the wire, of the old name of Charon's priority protocol. libp2p requires a leading slash, so Phalanx replaces this
+/// byte with a slash internally.
 const LETTER: u8 = b'c';
 
 /// A Yamux upgrade that translates Charon's old protocol name in every stream, and batches outgoing frames.
 #[derive(Clone)]
 pub(super) struct Multiplexer(pub(super) Yamux);
 
-/// A multiplexed connection that translates Charon's old protocol name in every stream.
+/// A multiplexed connection that rewrites the old name of Charon's priority protocol in every stream. That name has no leading slash, which
+/// libp2p requires. So its first byte is a slash inside Phalanx, and the original letter on the wire.
 pub(super) struct Muxer<M> {
     inner: M,
-    /// The receive window's reservation in the peer's quota, for a multiplexer (QUIC) whose unread bytes are not counted individually.
+    /// For a QUIC connection, the part of the peer's quota of unread bytes that is reserved for the receive window. The whole window is
+    /// reserved up front, because QUIC's unread bytes are not counted as they arrive.
     _window: Option<Window>,
 }
 
@@ -52,7 +55,8 @@ impl<M> Muxer<M> {
 /// A stream that translates Charon's old protocol name during protocol negotiation.
 pub(super) struct Substream<S> {
     inner: S,
-    /// The bytes read and written so far, counted only until the protocol name's first byte has passed.
+    /// The number of bytes read so far. Counting stops after offset `PLACE`, where the protocol name begins. `written` does the same for
+    /// writes.
     read: usize,
     written: usize,
 }

@@ -26,7 +26,7 @@ type Outcome = Result<Duration, ping::Failure>;
 pub(crate) enum Pace {
     /// Ping at the configured interval. Every connection starts in this mode.
     Continuous,
-    /// Ping until one succeeds, and then stop.
+    /// Keep pinging until a ping succeeds, and then stop.
     Once,
 }
 
@@ -90,8 +90,8 @@ impl NetworkBehaviour for Behaviour {
     }
 }
 
-/// A ping handler that can stop sending pings while still responding to them. libp2p's handler does both in one `poll`, so this wraps one
-/// for each direction, and only ever leaves the sender unpolled.
+/// A ping handler that can stop sending pings while it still responds to them. libp2p's handler sends and responds in the same `poll`. So
+/// this type wraps two of libp2p's handlers, one for each job, and pauses pings by not polling `sender`.
 pub(crate) struct Handler {
     sender: THandler<ping::Behaviour>,
     responder: THandler<ping::Behaviour>,

@@ -12,11 +12,12 @@ use tokio::time::Instant;
 use super::driver::Driver;
 use super::links::RecoveryLink;
 
-/// Maximum lifetime of a recovery link. It is long enough to transfer a lock with 10,000 validators.
+/// Maximum lifetime of a recovery link, which is a connection to a node with another generation of key shares. The time is long enough to
+/// transfer a cluster lock with 10,000 validators.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Maximum lifetime of a recovery link while the same operator's node with matching key shares is also connected. It is short because
-/// libp2p's relay could pick the wrong connection in the meantime.
+/// Maximum lifetime of a recovery link (a connection to a node with another generation of key shares) while the peer also has a regular
+/// connection. The operator then runs two nodes with one peer ID. The time is short because libp2p's relay could pick the wrong connection.
 const LONGEST_BESIDE_PEER: Duration = Duration::from_secs(10);
 
 impl Driver {
@@ -28,8 +29,11 @@ impl Driver {
             .any(|recovery_link| recovery_link.connection == connection)
     }
 
-    /// Keeps a connection that was removed from the peer's links open as a recovery link. At the limit, the new connection is closed
-    /// instead of an older one, which may be transferring a lock.
+    /// Turns a connection into a recovery link, which only the recovery protocol uses. The caller has already removed the connection from
+    /// the peer's regular connections.
+    ///
+    /// If the peer already has `connections_per_peer` recovery links, the new connection is closed instead. The older links stay open,
+    /// because they may be transferring a cluster lock.
     pub(super) fn open_recovery_link(&mut self, peer: PeerIndex, connection: ConnectionId, shares: [u8; 8]) {
         let session = self.next_session();
         let recovery_links = self.recovery_links.entry(peer).or_default();
@@ -41,7 +45,7 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Closes this connection if it is a recovery link.
+    /// Closes this connection if it is a recovery link, which is a connection to a node with another generation of key shares.
     pub(super) fn close_recovery_link(&mut self, peer: PeerIndex, connection: ConnectionId) {
         if !self.is_recovery_link(peer, connection) {
             return;
@@ -54,8 +58,9 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Records that a peer announced different key shares. An operator may run nodes with old and new shares side by side, in which case
-    /// the one with matching shares remains the peer.
+    /// Records that a peer announced a different key share hash from this node's. An operator may run nodes with old and new shares side by
+    /// side. If the node with matching shares is connected too, it still counts as the cluster member, and the other node is recorded in
+    /// `OtherShares::beside`.
     pub(super) fn note_other_shares(&self, peer: PeerIndex, shares: [u8; 8]) {
         let is_peer_here = self.links_of(peer).any(|link| link.is_identified);
         self.to_host.other_shares.send_if_modified(|other| {
@@ -64,7 +69,8 @@ impl Driver {
         });
     }
 
-    /// Closes expired recovery links, and detects peers whose only remaining node has different key shares.
+    /// Closes the recovery links (connections to nodes with another generation of key shares) that have reached their time limit. Also
+    /// records each peer that still has such a link, but no longer has a regular connection.
     pub(super) fn expire_recovery_links(&mut self) {
         let mut ended = Vec::new();
         for (peer, recovery_links) in &self.recovery_links {
@@ -80,7 +86,8 @@ impl Driver {
         }
     }
 
-    /// Returns the recovery link over which subprotocols reach the peer.
+    /// Returns the peer's oldest recovery link, which is a connection to a node with another generation of key shares. Subprotocols that
+    /// allow recovery links open their streams on this one.
     pub(super) fn recovery_link_to(&self, peer: PeerIndex) -> Option<&RecoveryLink> {
         self.recovery_links.get(&peer)?.first()
     }

@@ -95,7 +95,8 @@ impl Relays {
         self.dials.next().into_iter().chain(self.requests.next()).min()
     }
 
-    /// Stops dialling `address` until `until`. A dial ends at the first address that responds, so a wrong one would shadow the others.
+    /// Stops dialling `address` until `until`, because a node with the wrong peer ID responded there. A dial ends at the first address that
+    /// responds, so this address would otherwise keep the relay's other addresses from being used.
     pub(crate) fn avoid(&mut self, address: &Multiaddr, until: Instant) {
         self.avoided.push((without_identities(address), until));
     }

@@ -1,4 +1,4 @@
-//! The part of the [`Driver`] that builds a snapshot of the known addresses and routes for its host.
+//! The part of the [`Driver`] that builds an `AddressSnapshot`: the known addresses of this node and its peers, and the route to each peer.
 
 use qbft::PeerIndex;
 use tokio::time::Instant;

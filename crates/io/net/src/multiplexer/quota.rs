@@ -65,7 +65,7 @@ struct Account {
 struct Unread {
     connection: u64,
     number: u32,
-    /// The stream's handle, or `None` once it is dropped or reset.
+    /// A shared handle to the Yamux stream. `None` once the stream has been dropped or reset.
     slot: Option<Slot>,
     lengths: VecDeque<usize>,
     /// How many bytes of the first frame have been read.
@@ -75,11 +75,12 @@ struct Unread {
 
 #[derive(Default)]
 struct Link {
-    /// Maps each Yamux stream ID to the stream's key.
+    /// Maps each Yamux stream ID on this connection to the stream's key in `Account::streams`.
     keys: BTreeMap<u32, u64>,
     /// Streams that were dropped or reset locally. The multiplexer keeps buffering their data until it can send their closing frame.
     ended: Vec<u64>,
-    /// The data length of the frame that just opened a stream, which has no key yet.
+    /// The data length of the frame that has just opened an inbound stream. The length is kept here until `Share::open` starts tracking
+    /// that stream.
     opening: usize,
     /// True if the last write to the socket would have blocked.
     is_blocked: bool,
@@ -115,7 +116,8 @@ impl Account {
         }
     }
 
-    /// Drops the stream. Its bytes keep counting until the multiplexer has released them.
+    /// Drops the stream with this key. The stream's unread bytes still count against the peer's quota until the multiplexer has released
+    /// them.
     fn end(&mut self, key: u64) {
         let Some(stream) = self.streams.get_mut(&key) else { return };
         let Some(slot) = stream.slot.take() else { return };
@@ -157,8 +159,8 @@ impl Quota {
         Quota(Arc::new(Mutex::new(Account { limit, ..Account::default() })))
     }
 
-    /// Reserves quota for the receive window of a connection that limits its own unread bytes. Returns `None` if such windows would take
-    /// more than three quarters of the quota.
+    /// Reserves `bytes` of the quota for a connection's whole receive window. This is for connections such as QUIC, whose own flow control
+    /// limits their unread bytes. Returns `None` if all reserved windows together would exceed three quarters of the quota.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<Window> {
         let mut account = self.0.lock();
         if account.windows + bytes > account.limit / 4 * 3 {
@@ -190,7 +192,7 @@ impl Quota {
         account.release(freed);
     }
 
-    /// Records that the stream's user has dropped it.
+    /// Records that the application has dropped the stream with this key.
     pub(super) fn end(&self, key: u64) {
         self.0.lock().end(key);
     }
@@ -226,7 +228,8 @@ impl Share {
         self.quota.0.lock().connections.get_mut(&self.key).map(change).unwrap_or_default()
     }
 
-    /// Starts tracking a new stream, and returns its key. An inbound stream starts with the data of its opening frame.
+    /// Starts tracking a new stream's unread bytes, and returns the key that identifies the stream in the quota. For an inbound stream, the
+    /// data in the frame that opened it has already arrived, and is counted immediately.
     pub(super) fn open(&self, number: u32, slot: Slot, is_inbound: bool) -> u64 {
         let mut account = self.quota.0.lock();
         let key = account.new_key();
@@ -273,8 +276,8 @@ impl Share {
         self.with_link(|link| link.is_blocked = is_blocked);
     }
 
-    /// Runs `work`, which polls the multiplexer. If that ends idle with nothing left to write, the multiplexer has released the streams
-    /// that ended earlier, so their bytes stop counting.
+    /// Runs `work`, which polls the multiplexer. If `work` returns `Pending` and no socket write is blocked, the multiplexer has released
+    /// the streams that were dropped or reset before this call. Their bytes then stop counting against the peer's quota.
     pub(super) fn during<T>(&self, work: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let ended = self.with_link(|link| link.ended.len());
         let result = work();

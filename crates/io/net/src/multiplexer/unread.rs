@@ -18,7 +18,7 @@ use super::quota::{Quota, Share, Slot};
 /// The size of a Yamux frame header: version (1 byte), type (1), flags (2), stream ID (4) and length (4).
 const HEAD: usize = 12;
 
-/// Yamux's frame type for data, and its flag for opening a stream.
+/// The Yamux frame type for data. `SYN`, below, is the Yamux flag that opens a stream.
 const DATA: u8 = 0;
 const SYN: u8 = 1;
 
@@ -27,7 +27,7 @@ pub(crate) struct Stream {
     slot: Slot,
     quota: Quota,
     key: u64,
-    /// Separate watches for reading and writing, which may happen in different tasks.
+    /// Wakes the reading task when the connection is closed. `writer` does the same for the writing task, which may be a different one.
     reader: ClosingWatch,
     writer: ClosingWatch,
 }
@@ -103,7 +103,7 @@ impl AsyncWrite for Stream {
 pub(super) struct Metered<C> {
     socket: C,
     share: Arc<Share>,
-    /// The header of the frame being received, and how many of the frame's bytes have arrived.
+    /// The header of the frame that is being received. `arrived` counts how many bytes of that frame have been received so far.
     head: [u8; HEAD],
     arrived: usize,
 }

@@ -122,7 +122,8 @@ impl Opener {
         Opener { name: name.to_owned(), opening, deadline }
     }
 
-    /// Opens a stream with the first of `protocols` that the peer supports in this subprotocol.
+    /// Opens a stream to `peer` inside this subprotocol, which is a side channel with its own set of stream protocols. Tries `protocols` in
+    /// order, and uses the first that the peer accepts.
     pub(super) async fn open(
         &self,
         control: &Control,

@@ -31,7 +31,8 @@ pub(super) struct Connection {
     /// The modification times of the certificate files from which `http` was built.
     files_changed: RwLock<Changes>,
     places: Semaphore,
-    /// Limits the requests on new connections. Retries need their own semaphore, because stuck requests may exhaust the main one.
+    /// Limits the concurrent requests that open a new connection instead of reusing a pooled one, as retries do. This semaphore is separate
+    /// from `places`, so that retries can proceed when stuck requests hold all of those permits.
     places_for_new: Semaphore,
 }
 

@@ -31,7 +31,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// size.
 const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
 
-/// After the signer accepts a padded request, probes skip the padding for this long.
+/// How long a successful request size test stays valid. The probe for Gloas support pads one request to the size of a real payload. After
+/// the signer has accepted that request, probes omit the padding for this long.
 const SIZE_COUNTS: Duration = Duration::from_secs(3_600);
 
 /// What is known of a signer's support for Gloas.
@@ -53,13 +54,15 @@ pub enum GloasSupport {
 /// The record of how a signer has responded to earlier Gloas requests and probes.
 #[derive(Debug, Default)]
 pub(super) struct Experience {
-    /// The outcome of the latest real request of each kind, kept until the node collects it.
+    /// For each kind of Gloas message, the outcome of the latest actual signing request, as opposed to a probe. An outcome is kept until
+    /// the node reads it.
     responses: BTreeMap<&'static str, GloasSupport>,
-    /// When the signer last accepted a padded request.
+    /// When the signer last accepted a probe request that was padded to the size of a real execution payload.
     took_padding_at: Option<Instant>,
     /// The message kinds whose latest real request was signed.
     signed: BTreeSet<&'static str>,
-    /// Whether the signer has passed the probe, and has not rejected it since.
+    /// True if a probe (a set of test requests) has found that the signer supports Gloas, and the signer has not rejected a probe's
+    /// requests since.
     passes_probe: bool,
 }
 

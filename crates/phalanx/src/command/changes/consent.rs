@@ -50,7 +50,8 @@ pub(super) struct CheckedChange {
     /// Notes on the consequences of the change.
     notes: Vec<String>,
     warnings: Vec<String>,
-    /// Whether the change would expose the validators' whole keys, either to a single operator or through old key shares.
+    /// Whether someone could reconstruct the validators' full private keys after the change. That is the case if the threshold drops to 1,
+    /// or if enough old key shares remain with operators who should no longer be able to combine them.
     exposes_whole_keys: bool,
     /// The signer for registrations or exits, if the change needs such signatures.
     signer: Option<ShareSigner>,
@@ -109,7 +110,8 @@ impl CheckedChange {
         CheckedChange { operators: pending_changes.operators(&approver.running), ..CheckedChange::default() }
     }
 
-    /// Checks a change of any kind.
+    /// Validates a suggested cluster change of any kind, and collects the notes and warnings that the operator must see before approving
+    /// it.
     pub(super) fn of(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,

@@ -112,8 +112,8 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
     }
 }
 
-/// Writes the exit files of this operator's earlier suggestion if enough others have signed, and drafts a suggestion for those still
-/// missing.
+/// Writes the exit files from this operator's earlier suggestion, if enough other operators have signed. Then drafts a new suggestion for
+/// the validators that still have no exit file.
 pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Progress<'_>> {
     let flags = &arguments.common;
     let directory = &*arguments.directory;
@@ -282,8 +282,8 @@ fn finish(pending_changes: &mut PendingChanges<'_>, entry: &Entry) -> anyhow::Re
     Ok(())
 }
 
-/// Loads or creates the key that decrypts the exit signatures. A confined node cannot read this key, so an intruder in the node cannot
-/// obtain the exits.
+/// Loads or creates the key that decrypts the signatures which other operators send for exit files. The sandboxed node process cannot read
+/// this key, so an attacker who takes over that process cannot obtain the signed exits.
 fn own_key(pending_changes: &PendingChanges<'_>) -> anyhow::Result<EnvelopeKey> {
     let path: PathBuf = pending_changes.node.data().path(names::EXIT_FILES_KEY);
     if !path.exists() {

@@ -18,7 +18,7 @@ use crate::arguments::InviteFlags;
 use crate::arguments::values::Operator;
 use crate::terminal;
 
-/// How long the node may take to open the invitation.
+/// How long to wait for the running node to add its network addresses to a new invitation.
 const OPENING: Duration = Duration::from_secs(30);
 
 /// Invites a new operator, either to replace an existing one or as an addition. Rerunning the command resumes a pending invitation.
@@ -176,8 +176,8 @@ fn is_alike(one: &reconfiguration::Content, other: &reconfiguration::Content) ->
         && operators.all(|operator| one.removes(operator) == other.removes(operator))
 }
 
-/// Waits until the node has suggested the joining operator. An intruder in the node could report any suggestion, so it must match
-/// `example`.
+/// Waits until the running node has created the suggestion that adds the joining operator, and returns it. The suggestion must match
+/// `example`, because a compromised node could report any suggestion.
 fn joined(
     pending_changes: &mut PendingChanges<'_>,
     pending: &PendingInvitation,

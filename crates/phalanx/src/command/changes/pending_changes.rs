@@ -28,7 +28,8 @@ const NAMES: Duration = Duration::from_secs(3);
 /// The interval at which the node's suggestion files are polled.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The minimum number of hex digits in a suggestion ID: for interactive use, where the operator then sees the suggestion, and for scripts.
+/// The minimum number of hex digits that the operator must give of a suggestion ID. The first number is for interactive use, where the
+/// operator sees the suggestion afterwards. The second is for scripts.
 const DIGITS: (usize, usize) = (4, 8);
 
 const NOT_RUNNING: &str =
@@ -168,7 +169,8 @@ impl<'a> PendingChanges<'a> {
         if content.publishes_exits() { Ok(()) } else { self.require_current_lock() }
     }
 
-    /// Locks the suggestions against decisions by the node, and reloads them. The operator may have spent hours at the prompt.
+    /// Locks the directory of suggestions, so that the running node cannot act on them while the `Claim` is held. Then reloads the
+    /// suggestions, because they may have changed while the operator was at the prompt, possibly for hours.
     pub(super) fn claim(&mut self) -> anyhow::Result<Claim> {
         ensure!(
             self.node.lock()?.lock_hash == self.lock.lock_hash,
@@ -218,8 +220,10 @@ impl<'a> PendingChanges<'a> {
     }
 }
 
-/// Returns the number of the only operator called `name`. Matches the names derived from the keys (`by_keys`) and those in the running
-/// node's labels (`lines`).
+/// Returns the number of the operator called `name`. Fails unless exactly one operator matches.
+///
+/// `by_keys` holds each operator's generated name, which is derived from the node key. `lines` holds the labels that the running node
+/// reports, such as `operator 2 (anna, iron-horse)`. Both are searched.
 fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result<u8> {
     let line = |number: u8| {
         let by_key = || OperatorName::at(number).peer_name(&by_keys[usize::from(number)]).to_string();

@@ -20,11 +20,13 @@ use crate::arguments::{Suggest, SuggestFlags};
 use crate::command::exit;
 use crate::command::fee_recipient::Fees;
 
-/// The next step for a change that the operator has requested.
+/// The result of preparing a cluster change that the operator has requested. It says whether the operator must approve a suggestion, wait,
+/// or do nothing.
 pub(in crate::command) enum Draft<'a> {
     /// The operator has to approve this suggestion.
     Approve(Box<CheckedSuggestion<'a>>),
-    /// The operator has already done their part for the same change. `text` says what that suggestion is waiting for.
+    /// An existing suggestion, `id`, makes the same change and needs nothing more from this operator. `text` says what the suggestion is
+    /// waiting for.
     Wait { id: Id, text: String },
     /// The cluster has already made this change, as the error explains. Only `phalanx fleet` treats this as success.
     Needless(anyhow::Error),
@@ -128,7 +130,8 @@ pub(super) fn submit<'a>(
     Ok(CheckedSuggestion { pending_changes, entry: entry.clone(), new: Some(suggestion), checked })
 }
 
-/// Drafts a change that its author checks exactly as the other operators will.
+/// Drafts a suggestion for the change that `content` builds. The change goes through the same checks that the other operators will run
+/// before they approve it.
 fn checked(
     flags: &SuggestFlags,
     content: impl FnOnce(&PendingChanges<'_>) -> anyhow::Result<Content>,

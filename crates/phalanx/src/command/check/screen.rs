@@ -53,8 +53,8 @@ fn grade(finding: &Finding) -> Grade {
     }
 }
 
-/// Selects the problems to show, each once. A symptom is only shown if nothing else is as severe, so that the output always explains the
-/// exit code.
+/// Selects the problems to show, each once. A symptom is a finding that the fix for another finding also resolves. Symptoms are hidden,
+/// except that a failing symptom is shown if all failures are symptoms. So the output always explains the exit code.
 fn problems(findings: &[Finding]) -> Vec<&Finding> {
     let worst_cause = findings.iter().filter(|it| !it.is_symptom).map(grade).min().unwrap_or(Grade::Ok);
     let is_shown = |it: &&Finding| match grade(it) {
@@ -74,8 +74,9 @@ fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
     briefs.into_iter().map(|(topic, parts)| (topic, parts.join(", ")))
 }
 
-/// Formats a finding with its label. A probe's title is its `subject` in JSON and cannot change, so some titles are replaced by a better
-/// label here, and those that only repeat the row's subject are dropped.
+/// Formats a finding as its label followed by its text. The label is normally the finding's title. Titles cannot be renamed, because they
+/// are the `subject` field of the JSON output, so this function maps some of them to clearer labels. The label is omitted if it would only
+/// repeat the name of the table row.
 fn text(finding: &Finding) -> String {
     let label = match finding.title.as_str() {
         "builders" | "cluster files" | "exit files" | "exposure" | "fork readiness" | "forks" | "Gloas"

@@ -52,7 +52,7 @@ pub(crate) fn typed_data(arguments: &ClusterTypedData) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-/// Merges the signatures from other copies of a definition into it.
+/// Merges the signatures from other copies of a cluster definition into the definition file `arguments.file`.
 pub(crate) fn merge(arguments: &ClusterMerge) -> anyhow::Result<ExitCode> {
     let mut definition = read(&arguments.file)?;
     let network = wallets::network(&definition, &arguments.testnet)?;

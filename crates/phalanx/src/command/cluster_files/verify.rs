@@ -60,7 +60,7 @@ fn of_definition(definition: &Definition) -> Vec<Finding> {
     DefinitionCheck::ALL.into_iter().map(|check| definition_check(definition, check)).collect()
 }
 
-/// Runs the checks on a lock, and those checks on its definition that still apply.
+/// Runs all checks on a cluster lock. Also checks the operators, threshold and addresses of the definition inside the lock.
 fn of_lock(lock: &Lock) -> Vec<Finding> {
     let checks = [
         ("hashes", Check::Hashes),

@@ -26,7 +26,8 @@ impl WalletVerifier {
         Ok(WalletVerifier { network, contracts })
     }
 
-    /// Creates a verifier without an execution node, which only accepts signatures made with a wallet's own key.
+    /// Creates a verifier that has no execution node. It only accepts signatures made with a wallet's private key, because verifying a
+    /// smart contract wallet's signature needs an execution node.
     pub(super) fn of_keys(network: Network) -> WalletVerifier {
         WalletVerifier { network, contracts: None }
     }

@@ -14,7 +14,8 @@ use store::{ledger_setup, names};
 pub(super) struct Known {
     /// The merged history, or `None` if no node has recorded a signature.
     pub(super) history: Option<Interchange>,
-    /// The last epoch of these key shares, if newer shares have replaced them. These ledgers do not contain what the newer shares signed.
+    /// The last epoch in which the key shares being combined could sign, if newer shares have replaced them. In that case, `history` does
+    /// not contain what the newer shares have signed.
     pub(super) replaced_after: Option<Epoch>,
 }
 
@@ -59,7 +60,8 @@ fn warn_of_unseen(lock: &Lock, ledgers: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Merges the histories into one entry per validator, at or above every epoch and slot in them.
+/// Merges the signing histories in `known` into a minimal history with one entry per validator. The entry's epochs and slot are at least as
+/// high as any in the inputs for that validator.
 fn highest(lock: &Lock, mut known: Vec<Interchange>) -> anyhow::Result<Option<Interchange>> {
     if known.is_empty() {
         return Ok(None);

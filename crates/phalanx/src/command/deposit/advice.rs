@@ -20,7 +20,8 @@ use crate::terminal;
 /// The warning about staking pools. Anyone who bypasses a pool's contract and deposits directly may never get the money back.
 pub(super) const POOLS: &str = "If a pool or contract makes the deposits, do not deposit anything yourself. See docs/operate/pools.md.\n";
 
-/// The subdirectory of the remaining deposits that holds the Lido validators' file, in a cluster that also has other validators.
+/// The subdirectory for the Lido validators' deposit file, inside the directory `names::REMAINING_DEPOSITS`. It is only used if the cluster
+/// also has non-Lido validators.
 const LIDO_DIRECTORY: &str = "lido";
 
 /// The audience of the deposit advice, which determines its wording.
@@ -28,7 +29,7 @@ const LIDO_DIRECTORY: &str = "lido";
 pub(in crate::command) enum Reader {
     /// The operator who makes the deposits for a cluster run with `phalanx up`.
     Creator,
-    /// Any other operator of a cluster run with `phalanx up`, who must not deposit as well.
+    /// An operator who was invited to a cluster run with `phalanx up`. The creator makes the deposits, so this operator must not deposit.
     Invitee,
     /// Someone who explicitly requested the advice.
     Requester,
@@ -52,7 +53,7 @@ pub(in crate::command) fn with_lido_warning(definition: &Definition, text: Strin
     }
 }
 
-/// Removes the deposit files written for earlier advice, because those deposits may have been made since.
+/// Removes the deposit files that were written the last time Phalanx listed the missing deposits. Those deposits may have been made since.
 pub(in crate::command) fn remove_remaining(data: &Path) {
     // Mostly there are none.
     let _ = fs::remove_dir_all(data.join(names::REMAINING_DEPOSITS));
@@ -186,7 +187,9 @@ pub(in crate::command) fn backups_first(
     ))
 }
 
-/// Returns the caution that precedes any advice to deposit, if these operators' nodes do not report on backups, as with other programs.
+/// Returns a caution to print before any advice to deposit: ask the operators in `unreported` whether their key shares are backed up. Their
+/// nodes do not report backups, for example because they run other software. The string is empty if there are no such operators, or if no
+/// deposit is advised.
 pub(in crate::command) fn unreported_backups(
     advised: &Result<Advice, Blocker>,
     unreported: &[OperatorName],
@@ -246,7 +249,7 @@ fn problems_text(problems: &[String]) -> Option<String> {
     ))
 }
 
-/// Returns the instructions for when everything is in order, except that the lock is missing a valid deposit.
+/// Returns the instructions to print when the only problem is that the cluster lock is missing a valid deposit.
 fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
     let advice = &split.own;
     let allowed = if advice.needs_payment() {
@@ -351,8 +354,10 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     Ok(lines)
 }
 
-/// Returns a directory whose files contain exactly these deposits: `data` if possible, or else `remaining`, where they are written.
-/// Submitting a file makes all of its deposits, so the files next to the lock are only used if they equal those derived from the lock.
+/// Returns a directory whose deposit files contain exactly `deposits`. This is the node's directory, `data`, if the files there already
+/// match those derived from the lock. Otherwise new files are written to `remaining`, and that directory is returned.
+///
+/// The match must be exact, because submitting a file makes every deposit in it.
 fn provide_files(
     deposits: &[DepositData],
     lock: &Lock,

@@ -20,8 +20,9 @@ pub(super) struct Split {
 }
 
 impl Split {
-    /// Splits the advice by the lock's withdrawal addresses. These suffice, because no advice is given for a validator that needs a deposit
-    /// and has other credentials.
+    /// Splits `advice`, the list of missing deposits, into the deposits that the user makes and those that Lido makes. The lock's
+    /// withdrawal addresses are enough to tell them apart: no advice is given if a validator that needs a deposit has different withdrawal
+    /// credentials.
     pub(super) fn of(advice: &Advice, lock: &Lock) -> Split {
         let keys = lock.validators.iter().map(|validator| validator.group_key);
         let vaults: BTreeMap<_, _> = keys

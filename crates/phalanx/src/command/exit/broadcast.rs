@@ -188,7 +188,8 @@ fn combine(
     Ok(SignedVoluntaryExit { message, signature })
 }
 
-/// Returns the exit message that all operators signed, or at least a threshold of them, since files from an earlier attempt may be present.
+/// Returns the exit message that the partial signatures in `gathered` are for. Files from an earlier attempt may hold a different message.
+/// So if any message has at least `threshold` signers, messages with fewer are ignored. Fails unless exactly one message remains.
 fn message(
     chain: &ChainView,
     key: GroupKey,

@@ -20,8 +20,10 @@ use crate::arguments::{ExitDrop, NodeFiles};
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Deletes the validators' exits from this node, and prevents it from publishing any other exit for them. Needs no key shares. A beacon
-/// node is only needed to resolve an index for which the node has no exit.
+/// Deletes this node's stored exits for the given validators. Also prevents the node from publishing any exit for these validators that it
+/// obtains later.
+///
+/// Needs no key shares. A beacon node is only needed if a validator is given by index, and no stored exit maps that index to a public key.
 pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     // In a directory that is no node's, a note would be a false comfort.
     let lock = Arc::new(arguments.node.lock()?);
@@ -123,8 +125,8 @@ fn named(
         .into())
 }
 
-/// Declines the suggested exits and exit files of these validators that the operator has approved, if the node has not released its
-/// signatures yet. Returns a line for each.
+/// Revokes this operator's approval of each suggestion that would sign an exit for one of `keys`, including suggestions for exit files.
+/// This only works while the node has not released its signatures. Returns one line of output per revoked approval.
 fn take_back_approvals(stored: &mut StoredPool, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
     let _claim = stored.claim(unix_now())?;
     let is_approved = |entry: &&reconfiguration::Entry| {

@@ -16,8 +16,8 @@ use crate::errors::Help;
 /// The maximum size of an exit file, enough for a list with the exits of 65,536 validators.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The error for a complete exit that was found in a directory. It may be stored there for later, so it is only published if given
-/// explicitly.
+/// The error message for a fully signed exit that was found in a directory. The operator may be keeping that exit for later, so it is only
+/// published if its file is named explicitly.
 const KEPT_FOR_LATER: &str =
     "it is a fully signed exit; broadcast it with `phalanx exit broadcast --from FILE`";
 

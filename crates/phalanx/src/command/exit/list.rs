@@ -31,7 +31,8 @@ struct Row {
     approvals: Vec<Approval>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<Outcome>,
-    /// Everyone who has ever received signatures for this validator's exit.
+    /// Who has ever received signatures for this validator's exit. Each entry names an operator who holds exit files, the files written by
+    /// `phalanx exit sign`, or the cluster's other nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     holders: Vec<String>,
     #[serde(skip)]

@@ -10,8 +10,8 @@ use super::holding::Holding;
 use crate::arguments::EditFlags;
 use crate::terminal;
 
-/// Prints the new directory's fee recipients, and warns if they may differ from the cluster's. If the operator specified an overrides file,
-/// it receives the changes that only peers had.
+/// Prints the fee recipients in the directory that `phalanx edit` has created, and warns if they may differ from the cluster's. If the
+/// operator specified `--overrides-file`, also adds to that file the fee recipient changes that only other operators had.
 pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Result<()> {
     let lock_file = flags.output_dir.join(names::LOCK);
     let keys = cluster_files::key_table(lock, &lock_file)?;

@@ -71,8 +71,10 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads all files and verifies every signature. Also returns the earliest `fee_recipients_as_of` that any file has for each
-/// validator.
+/// Reads the operators' files of partially signed registrations, and verifies every signature.
+///
+/// Also returns each validator's earliest `fee_recipients_as_of` in any of the files. In a change of only the gas limit, that is the
+/// timestamp of the registration from which the fee recipient was copied.
 fn gather(
     files: &[PathBuf],
     keys: &KeyTable,

@@ -78,8 +78,8 @@ fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
     if old == new { format!("{old} (unchanged)") } else { format!("{old} → {new}") }
 }
 
-/// Rejects a gas-limit-only change that would revert a fee recipient change. `as_of` is the `fee_recipients_as_of` from the operators'
-/// files.
+/// Rejects a change of only the gas limit if it would also restore an outdated fee recipient. For each validator, `as_of` holds the
+/// timestamp of the registration from which the change copied the fee recipient.
 pub(super) fn require_kept_recipients(
     messages: &[ValidatorRegistration],
     as_of: &BTreeMap<PublicKeyBytes, u64>,

@@ -10,7 +10,8 @@ use signer::KeyTable;
 use store::fees::{self, LastPaid};
 
 pub(super) struct Holding {
-    /// The registration in effect for each validator, including one that takes effect within the clock tolerance.
+    /// The registration in effect for each validator. A registration dated up to `CLOCK_TOLERANCE_S` in the future already counts, because
+    /// the operators' clocks may differ.
     pub(super) registrations: BTreeMap<GroupKey, ValidatorRegistration>,
     pub(super) file: PathBuf,
     /// The validators listed in the overrides file, whether or not their entries are valid.
@@ -44,9 +45,10 @@ impl Holding {
         self.registrations.get(&GroupKey(registration.pubkey))
     }
 
-    /// Returns the validators whose fees the node sends to a changed recipient that is missing from this file, which means that the node
-    /// uses another file. If this file is newer than the node's record, its entries are exempt, because the node may not have read them
-    /// yet.
+    /// Returns the validators for which the node uses a fee recipient that the overrides file `self.file` does not account for. Such a
+    /// mismatch means that the node reads a different overrides file. `paid` holds the fee recipients that the node last recorded.
+    ///
+    /// If `self.file` is newer than `paid`, the validators listed in the file are skipped, because the node may not have read it yet.
     pub(super) fn missing_changes(&self, paid: &LastPaid) -> BTreeMap<GroupKey, Address> {
         let is_newer = std::fs::metadata(&self.file).and_then(|file| file.modified()).ok() > paid.noted;
         let is_missing = |(key, address): &(GroupKey, Address)| {

@@ -27,7 +27,7 @@ pub(in crate::command) struct Change {
 
 /// What the operator reviews before signing a registration change.
 pub(in crate::command) struct Review {
-    /// Each distinct change, from old to new.
+    /// The text shown to the operator. It lists each distinct change to the registrations, with the old value and the new value.
     pub(in crate::command) text: String,
     /// Each validator's current registration, paired with its replacement.
     pub(in crate::command) pairs: Vec<(ValidatorRegistration, ValidatorRegistration)>,
@@ -90,8 +90,8 @@ impl<'a> Fees<'a> {
         Ok(change)
     }
 
-    /// Reviews a change, and rejects it if it must not be signed. `names_address` means that this operator typed the address, so it is
-    /// intended even if it is a previous one.
+    /// Reviews a change to the registrations, and rejects it if it must not be signed. `names_address` is true if this operator typed the
+    /// new fee recipient. The address is then taken as intended, even if the change goes back to an earlier fee recipient.
     pub(in crate::command) fn review(&self, change: &Change, names_address: bool) -> anyhow::Result<Review> {
         let Fees { lock, holding, paid } = self;
         let messages = &change.messages;

@@ -1,4 +1,5 @@
-//! `phalanx fee-recipient sign`.
+//! `phalanx fee-recipient sign`: signs new builder registrations with this node's key shares, and writes them to a file for the other
+//! operators.
 
 use std::io::IsTerminal;
 use std::path::Path;

@@ -104,7 +104,8 @@ struct EarlierWork<'a> {
 }
 
 impl<'a> EarlierWork<'a> {
-    /// Records the state of this cluster's draft, and returns the suggestions that the operator still has to approve.
+    /// Records what remains to be done for the requested change in the cluster `name`. Returns the suggestion in `draft` if the operator
+    /// still has to approve it. Otherwise notes the cluster as already changed, or as waiting on an existing suggestion.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
             Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),
@@ -206,7 +207,8 @@ fn word_for(operator: &Operator) -> String {
     }
 }
 
-/// Has each node serve an invitation, and approves the changes once the joining operator has used them all.
+/// Replaces the operator `leaving` in each selected cluster. Each node issues an invitation for the joining operator. Once the joining
+/// operator has used all the invitations, this approves the replacement in each cluster.
 fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) -> anyhow::Result<ExitCode> {
     newcomers::require_replaceable(file)?;
     require_unambiguous(leaving, choice)?;

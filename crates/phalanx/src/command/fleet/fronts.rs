@@ -1,5 +1,5 @@
-//! `phalanx fleet check` and `report`, and helpers that run a command for each node. Each node gets its own process, so a damaged directory
-//! does not affect the others.
+//! Implements `phalanx fleet check` and `phalanx fleet report`, with helpers that run a command for each node in a fleet (a directory of
+//! many nodes). Each node's command runs in a separate process, so one damaged data directory does not affect the other nodes.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -28,7 +28,8 @@ const CHECKS_AT_ONCE: usize = 8;
 /// The fraction of the possible rewards that a healthy cluster earns.
 const HEALTHY_SHARE: f64 = 0.98;
 
-/// Runs `work` for each selected member of the fleet, on `threads` threads.
+/// Runs `work` for each selected node in the fleet (a directory of many nodes), on `threads` threads. Returns each node's cluster name with
+/// its row of the result table. An error from `work` becomes a failed row.
 pub(super) fn each(
     flags: &FleetFlags,
     threads: usize,
@@ -163,7 +164,8 @@ pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
     rows::show(rows, flags.json)
 }
 
-/// Converts a JSON finding into a cause. Findings that differ only in measurements or node directories count as the same cause.
+/// Converts a finding from a node's JSON output into a `Cause`, a problem that can be grouped across clusters. Findings that differ only in
+/// measurements or node directories get the same grouping key.
 fn cause_of(finding: &Value, member: &Member, nicknames: &Nicknames) -> Cause {
     let [subject, text] =
         ["subject", "text"].map(|key| nicknames.apply(finding[key].as_str().unwrap_or_default()));

@@ -12,8 +12,8 @@ use crate::{fleet, terminal};
 /// The maximum size of an invitations file. One invitation is under a kilobyte.
 const MAX_BYTES: usize = 4 << 20;
 
-/// Only allows overwriting a file in the format of [`write_invitations`]. A saved message with invitations also contains someone's own
-/// text.
+/// Fails if `path` is an existing file that is not in the exact format of [`write_invitations`]. Other files must not be overwritten even
+/// if they contain invitations. A saved message, for example, also contains text that someone wrote.
 pub(super) fn require_replaceable(path: &Path) -> anyhow::Result<()> {
     super::require_replaceable(path, "invitations", |path| {
         read_text(path).is_ok_and(|text| as_written(&text).is_some())
@@ -44,7 +44,8 @@ fn read_text(path: &Path) -> anyhow::Result<String> {
     Ok(cluster::text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)).into_owned())
 }
 
-/// Parses the invitations if every line is just a name and an invitation. In this format, a name may even look like part of an invitation.
+/// Parses the format that `write_invitations` produces: each line holds a cluster name and an invitation. Returns `None` for any other
+/// text. The position on the line identifies each word, so even a name that looks like part of an invitation is read correctly.
 fn as_written(text: &str) -> Option<BTreeMap<String, String>> {
     let mut all = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {

@@ -17,7 +17,8 @@ use crate::command::config::IGNORES_LINES;
 use crate::environment::runtime;
 use crate::fleet::Member;
 
-/// How long a restarted node may take to become healthy again. Without reports from its peers, it waits two epochs.
+/// How long a restarted node may take to become healthy again. If its peers do not report what it has signed before (the rollback check),
+/// the node waits two epochs before it signs.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
 /// How long a restarted node may stay completely unresponsive.

@@ -49,7 +49,8 @@ impl Row {
 /// A problem found at a node, with its fix.
 #[derive(Clone, Debug)]
 pub(super) struct Cause {
-    /// The key that groups this cause across clusters. It is equal even if their texts differ in a count or a time.
+    /// The key for grouping the same problem across clusters. Two problems have the same key even if their `text` differs in a count or a
+    /// time.
     pub(super) meaning: String,
     pub(super) text: String,
 }
@@ -75,7 +76,7 @@ pub(super) fn without_counts(text: &str) -> String {
     kept.join(" ")
 }
 
-/// The reason why all fleet commands skip a member.
+/// The reason why all fleet commands skip one of the fleet's nodes.
 pub(super) struct Rejection {
     title: &'static str,
     pub(super) why: String,
@@ -126,9 +127,9 @@ pub(super) struct Total {
     pub(super) json: Value,
 }
 
-/// A cause shared by several clusters.
+/// A problem that the nodes of several clusters report.
 struct Shared<'a> {
-    /// The cause as reported by the first of these clusters.
+    /// The problem as reported by the first cluster in `clusters`.
     first: &'a Cause,
     clusters: Vec<&'a str>,
     are_texts_equal: bool,
@@ -220,7 +221,8 @@ fn page(rows: &[(String, Row)], shared: &[Shared<'_>]) -> String {
     parts.join("\n\n")
 }
 
-/// Formats a cluster's line, plus one line for each further cause that no other cluster shares.
+/// Formats a cluster's row of the result table. The first line includes the first problem that only this cluster has. Each further such
+/// problem gets its own line. Problems in `shared` appear only as footnote numbers.
 fn lines_of(name: &str, row: &Row, shared: &[Shared<'_>], width: usize) -> Vec<String> {
     let level = match row.level {
         Level::Wrong => "FAIL",

@@ -1,5 +1,5 @@
-//! The screen on which an operator approves changes to many clusters. Each consequence appears once, and one that does not apply everywhere
-//! lists its clusters.
+//! The screen on which an operator approves changes to many clusters. Each consequence of the changes is shown once. If a consequence
+//! applies to only some of the clusters, those clusters are listed with it.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use cluster::words::count;
 use crate::command::changes::{Consequence, Summary};
 use crate::terminal;
 
-/// A consequence, and the clusters to which it applies.
+/// One consequence of the changes being approved, and the clusters to which it applies.
 struct Shared<'a> {
     meaning: &'a str,
     clusters: Vec<&'a str>,
@@ -45,7 +45,8 @@ pub(super) fn page(all: &[(&str, Summary)]) -> String {
     sections.join("\n\n")
 }
 
-/// Collects the distinct consequences, in order of first appearance.
+/// Merges the consequences of each cluster's change into one list without duplicates, in order of first appearance. Each entry records the
+/// clusters to which it applies.
 fn gather<'a>(clusters: &[(&'a str, &'a [Consequence])]) -> Vec<Shared<'a>> {
     let mut all: Vec<Shared<'a>> = Vec::new();
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();

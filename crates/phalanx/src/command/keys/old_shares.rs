@@ -87,8 +87,8 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Fails if the node's current key shares have been replaced, as happens when it was offline during a change. Its operator must not believe
-/// that those shares were deleted.
+/// Fails if the cluster has replaced the key shares that this node still has as its current ones, as happens if the node was offline during
+/// a change. This command would not delete those outdated shares, and the operator must not be led to believe that it had.
 fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::Result<()> {
     let data = arguments.node.data();
     if !store::ledger_setup::exists(&data.path(names::REPLACEMENT_PROOFS))? {

@@ -136,8 +136,8 @@ fn command(operator: u8, words: &[&str], chain: &[SocketAddr]) -> anyhow::Result
     Ok(Line::Command { operator, words: arguments, output: output.map(str::to_owned) })
 }
 
-/// Converts the typed words into program arguments. Redirects builder URLs to the rehearsal's chain, and rejects outside paths and
-/// addresses.
+/// Converts the words typed at the rehearsal prompt into program arguments. Redirects builder URLs to the rehearsal's mock chain, which
+/// listens at `chain`. Rejects paths and network addresses that lead outside the rehearsal.
 fn arguments(words: &[&str], chain: &[SocketAddr]) -> anyhow::Result<Vec<String>> {
     let suggests_builders = words.contains(&"suggest") && words.contains(&"builders");
     let mut arguments = Vec::new();
@@ -162,8 +162,8 @@ fn require_inside(word: &str, chain: &[SocketAddr]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns true if `part` cannot refer to anything outside the rehearsal. Every service address contains a colon, so plain words are safe.
-/// An empty value or `null` would restore a default, which belongs to a real node.
+/// Returns true if `part` cannot refer to a file or service outside the rehearsal. Every service address contains a colon, so plain words
+/// are safe. An empty value or `null` is unsafe: it resets a flag to its default, which may point to a real node on this machine.
 fn stays_inside(part: &str, chain: &[SocketAddr]) -> bool {
     let is_plain = part.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
     let is_unset = part.is_empty() || part.eq_ignore_ascii_case("null");

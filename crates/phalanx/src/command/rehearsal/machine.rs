@@ -59,8 +59,8 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Builds a `phalanx` command for this machine. Its addresses are passed as environment variables, because a file would not survive the
-    /// simulated disk loss, and the defaults belong to a real node.
+    /// Builds a `phalanx` command for this simulated machine. The machine's addresses are passed as environment variables. A config file
+    /// would be lost when the rehearsal simulates a disk failure, and the default addresses may belong to a real node.
     pub(super) fn command(&self, words: &[impl AsRef<str>]) -> anyhow::Result<Command> {
         let mut command = program(&self.home)?;
         command.args(words.iter().map(AsRef::as_ref)).envs([

@@ -47,7 +47,8 @@ pub(super) struct Others {
     looked_at: Option<Instant>,
     /// Updates that have not been shown to the user yet.
     pub(super) updates: Vec<String>,
-    /// Simulated phone calls with the verification code, which the user needs for a prompt that may be on screen.
+    /// Messages that imitate phone calls in which other operators read out the verification code. The user may already be at a prompt that
+    /// asks for this code.
     pub(super) calls: Vec<String>,
 }
 
@@ -150,7 +151,8 @@ fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     Ok(Some(Errand { process: back_up(machine)?, purpose: "make a backup".to_owned(), success: None }))
 }
 
-/// Starts `phalanx backup`. The user's node advises against depositing until every operator has a backup.
+/// Starts `phalanx backup` in the background for a simulated operator. This is needed because the node that the user runs in the rehearsal
+/// advises against depositing until every operator has a backup.
 pub(super) fn back_up(machine: &Machine) -> anyhow::Result<Process> {
     let file = machine.home.join(PASSPHRASE);
     fs::write(&file, "only for a rehearsal").with_context(|| format!("cannot write {}", file.display()))?;

@@ -62,7 +62,8 @@ struct Prompt {
 }
 
 impl Prompt {
-    /// Backs up the other operators' nodes, and starts all nodes. Returns `false` if interrupted by a signal.
+    /// Runs `phalanx backup` for each simulated operator, and then starts all of the rehearsal's nodes. Returns `false` if interrupted by a
+    /// signal.
     fn start_all(&mut self) -> anyhow::Result<bool> {
         // One after the other, because each takes 256 MiB. One that fails is tried again when the node runs.
         for position in 1..self.scene.machines.len() {

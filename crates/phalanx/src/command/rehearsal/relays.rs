@@ -1,7 +1,8 @@
 //! The MEV relays that a rehearsal simulates.
 //!
-//! The prompt replaces each suggested builder's URL with one on the rehearsal's chain. So the cluster's builder list never contains a URL
-//! through which a node or a command could reach a real relay, or a real node's MEV-Boost on this machine.
+//! When the user suggests a builder at the rehearsal's command prompt, the builder's URL is replaced with a URL on the rehearsal's mock
+//! chain. So no node or command in the rehearsal can use the builder list to reach a real relay, or a real node's MEV-Boost on this
+//! machine.
 
 use std::net::SocketAddr;
 

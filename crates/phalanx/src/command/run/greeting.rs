@@ -1,5 +1,5 @@
-//! The startup message that the keeper sends to its confined child process. The child reads no environment variables or settings files
-//! itself.
+//! The startup message that the keeper (the parent process, which holds the key shares) sends to its sandboxed child process. The child
+//! reads no environment variables or settings files itself.
 
 use std::ffi::OsString;
 use std::io::IsTerminal;

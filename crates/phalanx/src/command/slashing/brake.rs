@@ -1,4 +1,5 @@
-//! `phalanx slashing resume --slashed`: releases the brake after the operator has investigated a slashing.
+//! `phalanx slashing resume --slashed`: lets the node sign again after the operator has investigated a slashing. When one validator is
+//! slashed, a safeguard called the brake stops signing for the cluster's other validators.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;

@@ -73,9 +73,11 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Restores a lock with added validators that the node archived because of a false proof. Returns true if there was one.
+/// Restores the next cluster lock, which adds validators, from the archive. The node archives that lock when it receives proof that its key
+/// shares were replaced, and the operator has declared that proof false. Returns true if a lock was restored.
 ///
-/// This must be the command's last step. While a next lock is in place, rerunning the command would not cancel the expiry.
+/// This must be the command's last step. While a next lock is in place, rerunning the command would not cancel the expiry of the key
+/// shares.
 fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     // Only a node with an archive needs its lock file for this command.
@@ -91,7 +93,8 @@ fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(is_back)
 }
 
-/// Loads the node's proofs that its lock was replaced, and its suggestion pool. Release 0.2.0 stored the reports only in the pool.
+/// Loads the node's proofs that its cluster lock was replaced, and its pool of suggestions. A proof consists of operators' signed reports
+/// that a change produced a new lock. Release 0.2.0 stored those reports only in the pool, so the pool's reports are added to the proofs.
 fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, SuggestionPool)>> {
     let data = node.data();
     if !exists(&data.path(names::REPLACEMENT_PROOFS))? && !exists(&data.path(names::CHANGES))? {
@@ -105,7 +108,8 @@ fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, Suggest
     Ok(Some((proofs, pool)))
 }
 
-/// Returns true if a change to the current lock has failed at this node.
+/// Returns true if this operator approved a suggestion that would replace the cluster lock, and that suggestion has ended without being
+/// completed.
 fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let Some((_, pool)) = proofs(node)? else { return Ok(false) };
     let is_given_up = |entry: &&reconfiguration::Entry| {
@@ -117,8 +121,10 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(pool.entries().iter().any(is_given_up))
 }
 
-/// Voids the replacement proof of a change that this node abandoned, once the operator confirms. A malicious peer can complete such a proof
-/// long after the others have given up, and that must not stop them permanently.
+/// Voids the proof that a change has replaced the cluster lock, if this node abandoned that change and the operator confirms.
+///
+/// The proof consists of operators' signed reports. A malicious peer can add the last report long after the other operators have abandoned
+/// the change, and must not be able to stop their nodes permanently that way.
 fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
     let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
@@ -148,7 +154,8 @@ fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Fails if there is proof that new key shares exist. Except for an abandoned change, a single operator cannot override that proof.
+/// Fails if the node has proof that the cluster has new key shares. One operator alone cannot override such a proof. The only exception, a
+/// proof for a change that this node abandoned, is handled by `void_abandoned_replacement`.
 fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
@@ -159,8 +166,9 @@ fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Permanently aborts the ceremony that the node started on its own. Returns true if there was one. Call this before withdrawing the
-/// promised handover, so that no ceremony can continue without that promise.
+/// Permanently aborts the key ceremony that the node started automatically for an approved change. Returns true if there was one.
+///
+/// Call this before removing the old key shares' last signing epoch from the ledger. No ceremony may continue without that limit in place.
 fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let lock_rotation = LockRotation::of(&node.data());
     let now = unix_now();
@@ -208,8 +216,11 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Returns true if the node is waiting after a restore and has no change to abandon: either it has started none, or it has the new lock and
-/// has promised the handover.
+/// Returns true if the node is waiting after a restore from backup, and has no unfinished cluster change to abandon. There is nothing to
+/// abandon in two cases:
+///
+/// - The node has not started a change, and its ledger sets no last signing epoch for the key shares.
+/// - The node already has the change's new cluster lock, and its ledger sets that last epoch.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     let lock_rotation = LockRotation::of(&node.data());
@@ -220,7 +231,8 @@ fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(if has_promised { lock_rotation.next_lock()?.is_some() } else { lock_rotation.suggestion().is_none() })
 }
 
-/// Records the operator's confirmation in place of the peer reports that a restored node is missing. The node may be running.
+/// Records the operator's confirmation that a restored node's key shares are still current. The node then stops waiting for every peer to
+/// confirm its cluster lock. The node may be running.
 fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<()> {
     // The shares of a backup that has the change may still sign until their end.
     if LockRotation::of(&node.data()).suggestion().is_none() {

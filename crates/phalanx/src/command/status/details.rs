@@ -137,7 +137,8 @@ fn clients(nodes: &BeaconNodes, full_names: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// Formats two lines for each cause of missed duties, most recent first: what it cost, and what it is.
+/// Groups the missed duties by cause, most recent first, and formats two lines per group. The first line says how many duties were missed
+/// and in which slots. The second line gives the cause.
 fn missed(duties: &[DutyStatus]) -> Vec<String> {
     let mut groups: Vec<(String, Vec<&DutyStatus>)> = Vec::new();
     for (cause, duty) in duties.iter().filter_map(|duty| Some((cause(duty)?, duty))) {

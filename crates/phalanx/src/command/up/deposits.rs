@@ -1,4 +1,5 @@
-//! Waits alongside the running node until it is known which deposits are missing, and then prints the deposit advice once.
+//! Runs in the background of `phalanx up` while the node is running. Once it is known which deposits are missing, prints instructions for
+//! making them (the deposit advice), once.
 
 use std::mem::discriminant;
 use std::net::SocketAddr;
@@ -19,11 +20,12 @@ use crate::terminal;
 
 /// The interval for polling the node's status.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay before checking the chain again, after a check that gave no advice.
+/// The delay before checking the chain again, if the last check could not yet produce the deposit instructions.
 const CHAIN_POLL_INTERVAL: Duration = Duration::from_secs(12);
 /// The delay after a chain check that may have fetched the deposit queue, which is tens of megabytes.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_secs(120);
-/// How long the deposit advice waits for all nodes. After that, enough nodes to perform a duty suffice.
+/// How long to wait for all of the cluster's nodes before printing the deposit instructions. After this timeout, the instructions only
+/// require as many nodes as it takes to perform a duty.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Spawns a thread that waits for the deposit advice and prints it.
@@ -49,7 +51,8 @@ pub(super) fn announce(place: &Place, run: &Run) {
     });
 }
 
-/// Waits for the deposit advice, and returns it or the reason why there will never be any. Logs what it is waiting for.
+/// Polls the node and the chain until it is known which deposits are missing. Returns the instructions for the operator, or the reason why
+/// there will never be any. Logs what it is waiting for.
 fn wait_for_advice(
     data: &Path,
     node: &NodeFiles,

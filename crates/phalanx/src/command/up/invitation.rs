@@ -33,7 +33,8 @@ pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
         .help(format!("pass the invitation as an argument, or add --new to create a cluster. {RESTORE}"))?
 }
 
-/// Returns the invitation, if any, passed to a node that already has a role. Never prompts.
+/// Returns the invitation, if any, that was passed as an argument or on standard input. This is for a node whose setup has already begun,
+/// as a cluster's creator or as an invitee. Never prompts.
 pub(super) fn offered(arguments: &Up) -> anyhow::Result<Option<Invitation>> {
     let from_pipe = || if stdin().is_terminal() { None } else { piped(PIPE_SILENCE).transpose() };
     match named(arguments).or_else(from_pipe).transpose() {

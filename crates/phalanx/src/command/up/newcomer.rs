@@ -34,7 +34,7 @@ use crate::terminal;
 /// The timeout for getting the verification code in `phalanx fleet join`, so that one cluster cannot hold up the others.
 const JOIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(90);
 
-/// Joins, and takes part in the ceremony that gives this node its key shares.
+/// Joins a running cluster as a new operator, and takes part in the key ceremony that gives this node its key shares.
 pub(super) fn join(
     arguments: &Up,
     place: &Place,
@@ -80,8 +80,8 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
     )?
 }
 
-/// Records for a joining node when its key shares take effect, and who holds exit signatures. It is called again after a crash, until the
-/// files have been moved.
+/// For a node that joins a running cluster, records when its key shares take effect, and who holds exit signatures. After a crash, this
+/// runs again unless the ceremony's output has already been moved into the node's data directory.
 pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<()> {
     let output = place.output();
     if place.setup().join(names::NEWCOMER).exists()

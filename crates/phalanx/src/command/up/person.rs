@@ -19,11 +19,11 @@ use crate::terminal::{self, plain};
 /// What the operator has confirmed in advance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Consent {
-    /// Nothing is confirmed, so the operator is prompted.
+    /// The operator has not accepted the cluster configuration in advance, and is prompted to confirm it.
     Prompt,
     /// The operator accepts the cluster parameters with this hash, or the definition with this hash or verification code.
     To(String),
-    /// Everything is confirmed, because all machines have the same owner.
+    /// The operator accepts any cluster configuration and any nodes without a prompt, because all machines have the same owner.
     OwnMachines,
 }
 
@@ -36,7 +36,8 @@ impl Consent {
         }
     }
 
-    /// Returns true if the consent was given without knowing the nodes. `params` is the hash of the cluster parameters.
+    /// Returns true if the operator's advance confirmation holds whichever nodes join the cluster. That is the case if one owner runs all
+    /// machines, or if the operator confirmed only the cluster parameters. `params` is the hash of those parameters.
     fn accepts_any_nodes(&self, params: &str) -> bool {
         match self {
             Consent::Prompt => false,

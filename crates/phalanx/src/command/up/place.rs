@@ -133,14 +133,14 @@ impl Place {
         }
     }
 
-    /// Whether nothing is left to do but to run the node.
+    /// Returns true if cluster setup is complete: the data directory has a cluster lock, and the setup directory is gone.
     pub(super) fn is_set_up(&self) -> anyhow::Result<bool> {
         // A killed run may have left it.
         let _ = fs::remove_dir_all(self.rest());
         Ok(exists(&self.data.join(names::LOCK))? && !exists(&self.setup)?)
     }
 
-    /// Returns true if the node has its keys, and the other nodes no longer need it for the ceremony.
+    /// Returns true if this node has its key shares, and the other nodes no longer need this node to finish the key ceremony.
     pub(super) fn has_keys(&self) -> anyhow::Result<bool> {
         if exists(&self.setup.join(MOVING))? {
             return Ok(true);

@@ -1,5 +1,5 @@
-//! Determines the operator's role from the flags and from the state saved by an earlier run. If the two differ, the flags win as long as
-//! nobody relies on the saved state. After that, they are rejected.
+//! Determines the operator's role (cluster creator, invitee or joining operator) from the flags and from the state saved by an earlier run.
+//! If the two conflict, the flags win as long as no other operator depends on the saved state. Otherwise the flags are rejected.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ const REPLACED: &str = "this invitation replaces the earlier one";
 
 /// Whether this operator is founding a new cluster or joining a running one.
 pub(super) enum Part {
-    /// One of the operators of a new cluster.
+    /// An operator who helps to found a new cluster, either as its creator or as an invitee.
     Founder(Box<Role>),
     /// An operator who joins a running cluster.
     Newcomer(Box<Newcomer>),
@@ -32,8 +32,10 @@ pub(super) enum Role {
 }
 
 impl Part {
-    /// Resumes the role saved on disk, or starts a new one from the operator's arguments. `drop_journal` deletes an invitee's journal if it
-    /// holds no key material.
+    /// Determines whether this operator creates a cluster, is invited to a new one, or joins a running one. Resumes the setup saved on
+    /// disk, or starts a new one from the operator's arguments.
+    ///
+    /// `drop_journal` deletes an invitee's journal (the saved progress of the key ceremony) if the journal holds no key material.
     pub(super) fn take(
         arguments: &Up,
         place: &Place,
@@ -312,7 +314,8 @@ fn params(arguments: &Up) -> anyhow::Result<ClusterParams> {
     })
 }
 
-/// Refuses the default fee recipient for Lido validators, which is Lido's withdrawal vault. `first_steps` is the start of the help.
+/// Fails if Lido validators would get the default fee recipient. The default is the withdrawal address, which for these validators is
+/// Lido's withdrawal vault. `first_steps` is prepended to the error's help text.
 fn require_lido_fee_recipient(
     arguments: &Up,
     params: &ClusterParams,

@@ -199,7 +199,7 @@ fn no_client() -> KeymanagerFlags {
 }
 
 /// Returns a progress callback that yields true once this node can leave the ceremony: it has its keys, and every peer that it is still
-/// waiting for has already left. Otherwise a node that was offline at the end would wait for them in vain.
+/// waiting for has already left. Without this check, a node that was offline when its peers finished would keep waiting for those peers.
 pub(super) fn needs_nothing_more() -> impl FnMut(&Progress) -> bool + Send {
     let mut gone = BTreeSet::new();
     let mut missing = Vec::new();

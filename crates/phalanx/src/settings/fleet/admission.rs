@@ -15,7 +15,8 @@ impl Member {
         own_addresses(&self.directory, &["p2p-tcp-address"])
     }
 
-    /// Returns the sets of fleet ports that overlap with the listen addresses in the node's own settings.
+    /// Returns the fleet port assignments that the node's own listen addresses overlap with. Each assignment is three ports (P2P,
+    /// monitoring and validator API), derived from a cluster number.
     fn own_ports(&self) -> Vec<Ports> {
         let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
         own_addresses(&self.directory, &flags)

@@ -1,5 +1,6 @@
-//! Handles the lines that the migration from 0.7.0 wrote into `phalanx.toml`. Until the operator edits such a line, it applies only where
-//! 0.7.0 would have kept the flag. The first start where it does not apply comments it out.
+//! Handles *migrated lines*. Release 0.7.0 remembered flags between starts, and the upgrade writes those flags into `phalanx.toml`. Until
+//! the operator edits such a line, the line applies only to starts in which 0.7.0 would have reused the flag. The first start to which the
+//! line does not apply comments it out.
 //!
 //! Each line ends in a comment with checksums of its own value and of the settings that it depended on when it was written. The line
 //! therefore carries its own conditions, which still hold after a crash, after a downgrade, and in a read-only file.
@@ -17,20 +18,24 @@ use crate::settings::{Origin, Setting, Settings};
 
 pub(in crate::settings) const MARK: &str = " # migrated: ";
 
-/// The order in which migrated lines are evaluated, so that each of these is decided before the lines that depend on it.
+/// The order in which to evaluate the settings that the upgrade from 0.7.0 wrote into `phalanx.toml`. The settings in this list come first,
+/// each before the settings that depend on it.
 const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
 
-/// The migrated flags that a contradicting flag on the command line overrides.
+/// Settings that the upgrade from 0.7.0 may have written into `phalanx.toml`, and that are ignored if a flag on the command line
+/// contradicts them.
 const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 
-/// A migrated setting whose evaluation is deferred until the settings that it depends on are known.
+/// A setting that the upgrade from 0.7.0 wrote into `phalanx.toml`. Whether it still applies is decided later, once the settings that it
+/// depends on are known.
 pub(in crate::settings) struct Deferred {
     pub(super) setting: Setting,
-    /// The checksums in the line's comment. `None` for beacon node headers that the operator has edited.
+    /// The checksums from the trailing comment on the setting's line in `phalanx.toml`. They cover the setting's value and the settings
+    /// that it depends on. `None` for beacon node headers that the operator has edited.
     checksums: Option<String>,
 }
 
-/// A migrated line that the operator has not edited.
+/// A line that the upgrade from 0.7.0 wrote into `phalanx.toml`, and that the operator has not edited.
 struct Line<'a> {
     name: String,
     value: String,
@@ -55,7 +60,8 @@ impl Settings {
         format!("{name} = {}{MARK}{}\n", quoted(value), checksums.join(" "))
     }
 
-    /// Moves the conditional migrated lines from `settings` to `deferred`, to be evaluated later.
+    /// Moves some settings from `settings` to `self.deferred`, to be evaluated later. These are the settings that the upgrade from 0.7.0
+    /// wrote into the config file at `path`, and that another setting can invalidate.
     pub(in crate::settings) fn defer_migrated_lines(&mut self, path: &Path, settings: &mut Vec<Setting>) {
         let text = file::read(path).unwrap_or_default();
         let lines: Vec<Line> =
@@ -75,8 +81,8 @@ impl Settings {
         }
     }
 
-    /// Applies the deferred lines that are still valid. Migrated beacon nodes are never applied: they only record which servers may receive
-    /// the headers.
+    /// Applies the settings in `self.deferred` that are still valid. The upgrade from 0.7.0 wrote these settings into `phalanx.toml`. The
+    /// list of beacon nodes among them is never applied. That list only records which servers may receive `beacon-node-headers`.
     pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {
         let mut lines = std::mem::take(&mut self.deferred);
         lines.sort_by_key(|line| {
@@ -119,8 +125,11 @@ impl Settings {
         dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has since changed"))
     }
 
-    /// Whether the command line clears this setting with an empty value, which 0.7.0 remembered. Any other value must leave the line in
-    /// place: once that flag is removed, the node would run without a client CA, or with another slashing DB.
+    /// Returns true if the command line clears this setting with an empty value. Release 0.7.0 treated that as permanent, so the setting's
+    /// migrated line in `phalanx.toml` can be commented out.
+    ///
+    /// A flag with any other value must leave the line in place. Otherwise, once the operator removes the flag, the node could run without
+    /// a client CA, or with another slashing DB.
     fn is_cleared(&self, name: &str) -> bool {
         // For some flags, such as `--graffiti`, the empty string is an ordinary value.
         let is_given_as_empty = self.get(name).is_some_and(|setting| setting.origin == Origin::Flag)
@@ -130,7 +139,8 @@ impl Settings {
         name != ENDPOINTS && (is_given_as_empty || self.emptied.iter().any(|emptied| emptied == name))
     }
 
-    /// Comments out the migrated lines that this start no longer uses, so that they cannot take effect again.
+    /// Comments out the lines that the upgrade from 0.7.0 wrote into `phalanx.toml` and that no longer apply to the node being started.
+    /// This keeps those lines from taking effect again.
     pub(super) fn comment_out_outdated_lines(&self, directory: &Path) {
         let own = self.outdated.iter().filter(|setting| setting.origin.is_own_file(directory));
         let mut outdated: BTreeSet<String> = own.map(|setting| setting.name.clone()).collect();
@@ -157,14 +167,15 @@ impl Settings {
     }
 }
 
-/// Comments out the migrated addresses that are specific to the machine a backup came from. Returns the new text, and the removed addresses
-/// by flag name.
+/// Comments out the machine-specific addresses that the upgrade from 0.7.0 wrote into `phalanx.toml`. `text` is that file's content from a
+/// backup, which may come from another machine. Returns the new text, and the removed addresses by flag name.
 pub(in crate::settings) fn without_machine_addresses(text: &str) -> (String, BTreeMap<String, String>) {
     comment_out(text, |name| MACHINE.contains(&name))
 }
 
-/// Comments out the migrated lines that `is_unwanted` selects, and returns the new text and the removed values. The checksum comment is
-/// dropped too, so a line that the operator uncomments becomes an ordinary setting.
+/// Comments out each line that the upgrade from 0.7.0 wrote into `text`, if `is_unwanted` returns true for the setting's name. Returns the
+/// new text and the removed values. The line's trailing `# migrated:` comment is removed too, so if the operator uncomments the line, it
+/// becomes an ordinary setting.
 fn comment_out(text: &str, is_unwanted: impl Fn(&str) -> bool) -> (String, BTreeMap<String, String>) {
     let (mut updated, mut removed) = (String::new(), BTreeMap::new());
     for original in text.split_inclusive('\n') {

@@ -23,8 +23,8 @@ const HEAD: &str =
 const SIGNERS: &str = "web3signer-url";
 const SIGNER_FILES: &[&str] = &["web3signer-ca-file", "web3signer-cert-file", "web3signer-key-file"];
 
-/// The validator API's TLS files and address. If one file is missing, all are dropped, so that the API does not stay on an address that
-/// other machines can reach.
+/// The flags for the validator API's TLS files and address. If one of the files is missing, none of these flags is migrated from 0.7.0 into
+/// `phalanx.toml`. This keeps the API from listening without that file on an address that other machines can reach.
 const VALIDATOR_API: &[&str] =
     &["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
 
@@ -40,7 +40,8 @@ pub(super) const MACHINE: &[&str] = &[
 /// The flags that are only valid for one particular list of beacon nodes.
 pub(super) const COUNTS: &[&str] = &["beacon-node-quorum", "beacon-node-clients"];
 
-/// When a setting on the left changed, 0.7.0 dropped the flags on the right. That keeps credentials away from other servers.
+/// Pairs of a list of settings and the flags that depend on those settings. If one of the settings changed between starts, 0.7.0 stopped
+/// reusing the dependent flags. This keeps credentials, such as beacon node headers, from being sent to a different server.
 pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
     (&[ENDPOINTS, FALLBACKS, SPARES], &[HEADERS]),
     (&[ENDPOINTS, FALLBACKS, SPARES], COUNTS),
@@ -49,7 +50,8 @@ pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
 ];
 
 impl Settings {
-    /// Returns the flags that 0.7.0 would have carried over into this start.
+    /// Returns the flags from `last` that release 0.7.0 would have reused for the current start. That release remembered command-line flags
+    /// between starts of `phalanx up`.
     pub(super) fn flags_kept_by_0_7(&self, last: &LastStart, directory: &Path) -> BTreeSet<String> {
         let mut kept = last.values.clone();
         kept.retain(|name, _| last.legacy.flags.contains(name) && !self.is_settled(name));
@@ -84,7 +86,8 @@ impl Settings {
         kept.keys().filter(|name| !dropped.contains(&name.as_str())).cloned().collect()
     }
 
-    /// Returns the flags kept by 0.7.0 that a flag on the current command line contradicts.
+    /// Returns the flags that must not be reused because a flag on the current command line contradicts them. This applies to the flags
+    /// that release 0.7.0 remembered from earlier starts.
     pub(super) fn contradicted_flags(&self) -> Vec<&'static str> {
         let typed = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
         let mut contradicted = Vec::new();
@@ -111,8 +114,8 @@ impl Settings {
         }
     }
 
-    /// Returns a note for the operator about flags kept by 0.7.0, which are in effect without appearing on the command line or in a config
-    /// file.
+    /// Returns a note that lists the flags which release 0.7.0 remembered from earlier starts, and which are not migrated yet. These flags
+    /// are in effect although they appear neither on the command line nor in a config file.
     pub(in crate::settings) fn unmigrated_note(&self, directory: &Path) -> Option<String> {
         if self.unmigrated.is_empty() {
             return None;
@@ -124,7 +127,8 @@ impl Settings {
         ))
     }
 
-    /// Records in `start` which flags kept by 0.7.0 this start has reused. The first start that sets a beacon node will migrate them.
+    /// Records in `start` the flags that still have to be migrated. These are the flags that release 0.7.0 remembered between starts, and
+    /// that the current start has reused. The first start that sets a beacon node will move them into `phalanx.toml`.
     pub(super) fn postpone_migration(&self, start: &mut LastStart) {
         let Legacy { flags, own_file, .. } = &self.last_start.legacy;
         let is_reused = |name: &&String| {

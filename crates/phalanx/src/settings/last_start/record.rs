@@ -41,7 +41,7 @@ pub(in crate::settings) struct LastStart {
 /// The state needed to migrate the flags that 0.7.0 kept between starts. Empty once the migration is complete.
 #[derive(Clone, Default)]
 pub(super) struct Legacy {
-    /// The flags that 0.7.0 would keep.
+    /// The names of the saved flags that release 0.7.0 would reuse at the next start of `phalanx up`.
     pub(super) flags: BTreeSet<String>,
     /// The beacon nodes, headers and signers that the node's `phalanx.toml` had.
     pub(super) own_file: BTreeMap<String, String>,
@@ -145,7 +145,8 @@ impl Legacy {
     }
 }
 
-/// Adds flags to the text of a `last-start.toml`, as if 0.7.0 had kept them. Returns `None` if the text is invalid.
+/// Adds `flags` to the text of a `last-start.toml`, except for those that it already sets. The added flags are marked as remembered by
+/// release 0.7.0 and not yet migrated into `phalanx.toml`. Returns `None` if the text is invalid.
 pub(in crate::settings) fn with_unmigrated_flags(
     text: &str,
     flags: &BTreeMap<String, String>,
@@ -161,7 +162,8 @@ pub(in crate::settings) fn with_unmigrated_flags(
     Some(start.to_toml())
 }
 
-/// Marks a file that comes from a backup, so that the old machine's addresses are not migrated.
+/// Adds a marker line to the text of a `last-start.toml` that was restored from a backup. When flags that release 0.7.0 remembered are
+/// later moved into `phalanx.toml`, the marker excludes the old machine's network addresses.
 pub(in crate::settings) fn mark_restored(text: &mut String) {
     if !text.lines().any(|line| line == OLD_RESTORED) {
         text.insert_str(0, &format!("{OLD_RESTORED}\n"));

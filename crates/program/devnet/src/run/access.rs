@@ -31,8 +31,8 @@ impl Access {
         Access { beacon_nodes, relays, lines: distance.has_lines().then(|| Lines::new(distance, nodes)) }
     }
 
-    /// Routes each node to the relay over a simulated link, if links are simulated. The relay's URL would give the nodes its direct
-    /// address.
+    /// If network links are simulated, gives each node a relay address that leads through a simulated link. The relay's URL cannot be used
+    /// for this, because the nodes would get the relay's real address from it and bypass the simulation.
     pub(super) fn lead_to_relay(&mut self, address: SocketAddr, identity: &str) -> Result<(), Error> {
         let Some(lines) = &self.lines else { return Ok(()) };
         for (node, relay) in self.relays.iter_mut().enumerate() {

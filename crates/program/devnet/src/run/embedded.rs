@@ -27,8 +27,8 @@ pub(super) const LAG: u64 = 2;
 const HEADSTART_SECONDS: u64 = 8;
 /// Extra time before genesis if the nodes must find each other through a relay, or if some run another client.
 const HEADSTART_DISCOVERY_SECONDS: u64 = 22;
-/// Extra time before genesis if a beacon node is faulty from the start. On its first start, a node waits four seconds for the first beacon
-/// node's chain configuration, and two more before it treats that beacon node as down.
+/// Extra time before genesis if a beacon node is faulty from the start. On its first start, a node waits four seconds for the chain
+/// configuration from its primary beacon node. It then waits another two seconds before it treats that beacon node as down.
 const HEADSTART_PAST_FAULT_SECONDS: u64 = 12;
 /// The number of network round trips to allow at startup, with a margin, for the nodes to connect and query each other's ledgers.
 const HEADSTART_ROUND_TRIPS: u64 = 30;
@@ -214,8 +214,8 @@ impl Embedded {
         }
     }
 
-    /// Builds a slot's duty record from the chain's message log. A block that the reorg drops is not held against its proposer or its
-    /// attesters.
+    /// Builds a slot's duty record from the chain's message log. If the devnet's scheduled reorg drops a block, that does not count as a
+    /// failure of the block's proposer or its attesters.
     pub(super) fn record(&self, slot: Slot) -> Record {
         let outcome = self.chain.slot(slot);
         let mut due = Vec::new();

@@ -23,11 +23,13 @@ use self::uplink::Uplink;
 use super::distance::Distance;
 use crate::Error;
 
-/// The receive buffer size of a proxy socket. With the system default, a node would appear to send megabytes instantly.
+/// The receive buffer size for the TCP proxies that simulate network links. The system's default buffer would absorb megabytes at once, so
+/// a node would appear to send them instantly.
 const SOCKET_BYTES: u32 = 128 << 10;
 /// The maximum number of chunks in flight in one direction of a connection. This is more than the longest delay requires.
 const TURNS_ON_THE_WAY: usize = 1024;
-/// The loopback address that proxies connect from. A node that dials the address it observes for a peer then finds nothing listening there.
+/// The source address of the proxies' outgoing connections. Nothing listens on this loopback address. So if a node dials the address that
+/// it observes for a peer, the dial fails instead of bypassing the simulated link.
 const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 /// The delay before retrying a failed `accept`, for example when file descriptors run out.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -43,7 +45,7 @@ pub(super) struct Lines {
 
 /// One node's end of the simulated links, shared by all its connections.
 struct End {
-    /// This node's share of the one-way delay.
+    /// This node's contribution to a link's one-way latency. The latency between two nodes is the sum of their two values.
     delay: Duration,
     uplink: Mutex<Uplink>,
     sent: AtomicU64,
@@ -97,8 +99,8 @@ impl Lines {
     }
 }
 
-/// Searches `/proc/net/tcp` for a connection to one of `targets` that is not from a proxy. Each row has a number, the local address, the
-/// remote address and the state (01 is established).
+/// Searches `table`, the content of `/proc/net/tcp`, for a connection to one of `targets` that bypasses the proxies which simulate network
+/// links. Each row has a number, the local address, the remote address and the state (01 is established).
 fn bypassed(table: &str, targets: &[SocketAddr]) -> Option<SocketAddr> {
     let address = |text: &str| {
         let (ip, port) = text.split_once(':')?;

@@ -36,7 +36,8 @@ impl ObservedChain {
         }
     }
 
-    /// Returns the embedded chain, if that is the one in use. Only it counts requests.
+    /// Returns the embedded mock chain, or `None` if the devnet uses a remote chain. Request counts are only available from the embedded
+    /// chain.
     pub(super) fn embedded(&mut self) -> Option<&mut Embedded> {
         match self {
             ObservedChain::Embedded(chain) => Some(chain),

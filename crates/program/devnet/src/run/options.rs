@@ -61,7 +61,8 @@ pub struct Options {
     pub kills: Vec<(usize, Slot)>,
     /// The nodes to restart, each at the start of the given slot.
     pub restarts: Vec<(usize, Slot)>,
-    /// The nodes to switch between their external program and this one, each at the start of the given slot.
+    /// The nodes that swap software during the run, each at the start of the given slot. A node switches from its external program in
+    /// `foreign` to this Phalanx build, or back.
     pub switches: Vec<(usize, Slot)>,
     /// The slot whose block reorgs out the previous block on the embedded chain. In an epoch's first slot, this changes the next epoch's
     /// duties.
@@ -379,10 +380,12 @@ impl Options {
 
     /// Returns the shortest slot duration that works with the scheduled outages.
     ///
-    /// Each leader that is down costs a round of one second, or 1.5 seconds for a proposal, regardless of the slot duration. The block must
-    /// arrive in the first third of the slot (the first quarter in Gloas), or the sync committee sees different heads. Aggregates and
-    /// contributions have the same time after the attestations, and only the next block can include them. A run with `distance` options is
-    /// exempt, because it measures whether its slots are long enough.
+    /// Each consensus leader that is down costs one round timeout, regardless of the slot duration: one second, or 1.5 seconds for a
+    /// proposal. The block must still arrive in the first third of the slot (the first quarter in Gloas), or the sync committee sees
+    /// different heads. Aggregates and sync contributions get an equally long window after the attestations, and only the next block can
+    /// include them.
+    ///
+    /// A run with `distance` options is exempt, because such a run measures whether its slots are long enough.
     fn shortest_slot_ms(&self) -> u64 {
         let parts = if self.fork.is_none() { 3 } else { 4 };
         match self.most_dead() as u64 {

@@ -8,7 +8,8 @@ use eth::Slot;
 
 /// A slot counts as overloaded if a delay exceeds the slot duration divided by this number.
 const TOLERATED_PART: u32 = 4;
-/// The slot duration of real chains, in milliseconds. Longer slots are recommended only if the run's slots are already close to this.
+/// The slot duration of real chains, in milliseconds. It caps the slot duration that is suggested after an overloaded run. The exception is
+/// a run whose slots are longer than half of this, because the suggestion always at least doubles them.
 const REAL_SLOT_MS: u64 = 12_000;
 
 /// How much the machine delayed the work of one slot.
@@ -58,7 +59,8 @@ impl WaitMeter {
     }
 }
 
-/// Returns the threads of a process and its children (a keeper and its node), each with its total CPU wait in nanoseconds.
+/// Returns the thread IDs of a process and its children, each with the total time that the thread has waited for a CPU, in nanoseconds.
+/// Children are included because a node runs as a parent process that holds the keys (the keeper) and a sandboxed child.
 fn threads(process: u32) -> impl Iterator<Item = (u32, u64)> {
     let processes = store::usage::with_children(process).into_iter();
     let entries =

@@ -143,7 +143,8 @@ impl Remote {
     }
 }
 
-/// Converts an expected duty into a `Due` with no arrival time. It counts as arrived if a block includes it.
+/// Converts a duty that is expected on a remote chain into a `Due`, the devnet's record of one duty. The real arrival time is unknown. If a
+/// block includes the duty's message, the arrival time is set to 0, so that the message counts as having arrived.
 fn known(kind: DutyKind, duty: &ExpectedDuty) -> Due {
     let arrived_ns = duty.is_included.then_some(0);
     Due {

@@ -50,7 +50,8 @@ pub struct Report {
     pub heads_that_differ: Vec<Slot>,
     /// Messages about other problems, such as nodes that exited unexpectedly.
     pub problems: Vec<String>,
-    /// Slots in which the whole machine was late, and by how much. This may explain missed duties.
+    /// The slots in which the devnet itself ran late, which suggests that the whole machine stalled, each with the delay. This may explain
+    /// missed duties.
     pub stalls: Vec<(Slot, Duration)>,
     /// The directory with the cluster's files, if they were kept.
     pub directory: Option<PathBuf>,

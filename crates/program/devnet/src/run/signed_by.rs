@@ -48,8 +48,8 @@ impl SignedBy {
         divided
     }
 
-    /// Returns the keystore directory that the node itself signs with, if any. In a mixed cluster, this copies the node's part of the
-    /// keystores into a separate directory.
+    /// Returns the directory of keystores that the node signs with itself, if any. With `SignedBy::Mixed`, the node signs for only some
+    /// validators itself. Those validators' keystores are then copied into a separate directory, which is returned.
     pub(super) fn keystores(self, node: usize, directory: &Path) -> Result<Option<PathBuf>, Error> {
         let all = directory.join(store::names::KEYSTORES);
         match self {

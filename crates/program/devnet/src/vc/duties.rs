@@ -96,7 +96,8 @@ async fn fetch_changed(session: &Arc<Session>, (epoch, dependent_root): (Epoch, 
     select(session, epoch).await;
 }
 
-/// Sends fee recipients, registrations, selections and subscriptions.
+/// Sends the validator client's per-epoch requests that follow fetching the duties: fee recipients, builder registrations, aggregator
+/// selections and subnet subscriptions. `begins` is true in the epoch's first slot. In later slots, only missing selections are retried.
 pub(super) async fn follow_up(session: Arc<Session>, epoch: Epoch, begins: bool) {
     if begins {
         announce(&session).await;

@@ -73,7 +73,7 @@ fn proofs(commitment: &KzgCommitment) -> impl Iterator<Item = KzgProof> + use<> 
     (0..CELLS).map(move |cell| KzgProof(stretch(b"proof", &commitment.0, cell as u64)))
 }
 
-/// A 48-byte hash.
+/// Hashes the arguments with SHA-256, and pads the result with zeros to 48 bytes. The result serves as a fake KZG commitment or proof.
 fn stretch(purpose: &[u8], bytes: &[u8], number: u64) -> [u8; 48] {
     let hash =
         Sha256::new().chain_update(purpose).chain_update(number.to_le_bytes()).chain_update(bytes).finalize();

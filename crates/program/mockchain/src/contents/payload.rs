@@ -1,5 +1,7 @@
-//! Builds execution payloads for Gloas, where they are published separately from their blocks. Apart from the fee recipient and who built
-//! it, each parent has only one valid payload, so validation can compare every payload with the expected one.
+//! Builds execution payloads for Gloas, where they are published separately from their blocks.
+//!
+//! A payload is determined by its parent, except for its fee recipient and its builder. So the mock chain can validate any payload by
+//! comparing it with the expected one.
 
 use eth::collection::{ProgressiveBytes, ProgressiveList};
 use eth::containers::gloas::{

@@ -71,7 +71,7 @@ pub struct PayloadVoterOutcome {
     pub is_included: Option<bool>,
 }
 
-/// An attester duty.
+/// The outcome of one validator's attester duty: whether the attestation arrived, and whether a block included it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AttesterOutcome {
     /// The validator.
@@ -108,8 +108,9 @@ pub struct SyncMemberOutcome {
     pub positions_included: usize,
 }
 
-/// The outcome of a sync committee aggregator's duty. In a subcommittee of fewer than 32, every member aggregates. Larger subcommittees are
-/// reported as in [`AggregateOutcome`].
+/// The outcome of a sync committee aggregator's duty. In a subcommittee of fewer than 32 validators, every member aggregates and gets an
+/// entry. A larger subcommittee has one entry per received contribution, or a single entry without an aggregator if none arrived, as in
+/// [`AggregateOutcome`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContributionOutcome {
     /// The subcommittee.

@@ -41,8 +41,8 @@ pub(super) async fn deposit_contract(State(chain): Api) -> Response {
     data(json!({ "chain_id": value("DEPOSIT_CHAIN_ID"), "address": value("DEPOSIT_CONTRACT_ADDRESS") }))
 }
 
-/// Returns the spec constants to serve. Only a rehearsal reports where it deviates from its preset, because validator clients reject
-/// non-preset values.
+/// Returns the spec constants that the mock beacon node serves. Only the chain of `phalanx rehearsal` reports its own values where they
+/// differ from the preset. Other chains report the preset's values, because validator clients reject any others.
 fn constants(state: &ChainState) -> BTreeMap<String, String> {
     let (mut constants, scenario) = (state.spec().to_api(), state.scenario());
     if scenario.is_rehearsal {

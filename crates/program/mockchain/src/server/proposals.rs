@@ -35,7 +35,8 @@ struct Value {
 
 impl Value {
     fn of(proposal: &Proposal, chain: &Served) -> Value {
-        /// The highest value that the Beacon API allows, so that the sum of payload value and consensus value overflows.
+        /// The highest block value in Wei that the Beacon API allows (2^256 - 1). A faulty mock beacon node reports this value, to test a
+        /// client that overflows when it adds the payload value and the consensus value.
         const HIGHEST: &str =
             "115792089237316195423570985008687907853269984665640564039457584007913129639935";
         let behaviour = chain.node().behaviour;

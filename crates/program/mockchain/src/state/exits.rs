@@ -54,7 +54,8 @@ impl ValidatorMessage for SignedVoluntaryExit {
 }
 
 impl ChainState {
-    /// An exit's signature with its key and message. The domain is always that of Capella (EIP-7044).
+    /// Returns what is needed to verify an exit: its signature, the validator's public key and the signing root. The domain is always that
+    /// of Capella (EIP-7044).
     pub(super) fn exit_claim(&self, exit: &SignedVoluntaryExit) -> Option<Claim> {
         let key = self.key(exit.message.validator_index).ok()?;
         let domain = self.spec.domain(DomainType::VoluntaryExit, exit.message.epoch);

@@ -1,4 +1,4 @@
-//! Brings a rehearsal's Gloas fork forward once the operator is ready for it.
+//! Moves the Gloas fork to an earlier epoch when the operator requests it during a rehearsal (a practice run on the mock chain).
 
 use eth::{Epoch, Fork, Slot};
 
@@ -8,7 +8,8 @@ use super::ChainState;
 const DETECTION_SLOTS: u64 = 6;
 
 impl ChainState {
-    /// Moves Gloas to the first epoch for which nodes can prepare, unless it comes earlier anyway. Returns the fork's epoch.
+    /// Moves the Gloas fork to the earliest epoch that leaves the nodes enough time to prepare. Never postpones the fork. Returns the
+    /// fork's epoch.
     pub(crate) fn hasten_gloas(&mut self, now_ns: i64) -> Epoch {
         let detected_in = self.spec.epoch_of(Slot(self.slot_at(now_ns).0 + DETECTION_SLOTS));
         // Proposers announce their preferences in the whole epoch before the fork.

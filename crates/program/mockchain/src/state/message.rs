@@ -17,15 +17,16 @@ pub(crate) trait ValidatorMessage {
     /// Returns the signatures to verify. Fails if the message is invalid regardless of its signatures.
     fn claims(&self, state: &ChainState, arrived_ns: i64) -> Result<Vec<Claim>, Rejection>;
 
-    /// Adds the message to the state. `signatures` has one entry per claim, in order, which is `None` if that signature is invalid.
+    /// Adds the message to the state. `signatures` has one entry for each signature that `claims` returned, in the same order. An entry is
+    /// `None` if that signature is invalid.
     fn take(&self, state: &mut ChainState, arrived_ns: i64, signatures: &[Option<Signature>]) -> Taken;
 }
 
 /// The result of adding a message to the state: whether it is new, and the event to publish.
 pub(crate) type Taken = Result<(Seen, Option<Event>), Rejection>;
 
-/// A signature to verify, with its public keys and signing root. With several keys it is verified as an aggregate, and with none it is only
-/// decoded.
+/// A signature to verify, with its public keys and signing root. If there are several keys, the signature is verified as an aggregate. If
+/// there are no keys, the signature is only decoded.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Claim {
     pub(crate) keys: Vec<PublicKey>,
@@ -33,7 +34,7 @@ pub(crate) struct Claim {
     pub(crate) signature: SignatureBytes,
 }
 
-/// Returns the signature at index `place` if it is valid, or else the rejection `otherwise`.
+/// Returns `signatures[place]` if that signature is valid. If it is invalid or missing, returns `otherwise` as the error.
 pub(super) fn holding(
     signatures: &[Option<Signature>],
     place: usize,

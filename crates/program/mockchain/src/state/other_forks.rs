@@ -26,8 +26,8 @@ impl ChainState {
         self.tree.ancestor(&self.head_at(&node, i64::MAX).root, until)
     }
 
-    /// Creates a different genesis block for a fork that starts in slot 0. Such a fork represents one that began before the run, so even
-    /// its first target differs.
+    /// Creates a different genesis block for a chain split that starts in slot 0. This simulates a split that began before the test run, so
+    /// the two chains already differ in their first target checkpoint.
     fn other_genesis(&self) -> Option<Block> {
         let genesis = self.tree.block(&self.tree.genesis())?;
         let header = BeaconBlockHeader { state_root: genesis.root, ..genesis.header };

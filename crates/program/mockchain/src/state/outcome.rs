@@ -163,8 +163,8 @@ impl ChainState {
     }
 }
 
-/// Pairs each expected aggregator with its message, if one arrived. A large committee's aggregators are unknown, so it gets one entry per
-/// received message, or a single empty entry if none arrived.
+/// Pairs each expected aggregator with its message, if one arrived. In a small committee, every member is an aggregator. In a large one,
+/// the aggregators are not known in advance, so the result has one entry per received message, or a single `(None, None)` if none arrived.
 fn due<T: Copy>(
     members: &[ValidatorIndex],
     positions: usize,

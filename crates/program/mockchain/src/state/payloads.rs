@@ -43,8 +43,8 @@ impl ReceivedPayload {
         Slot(self.signed.message.payload.slot_number)
     }
 
-    /// Rejects a duplicate of a known payload that is submitted without blobs to a beacon node that did not build it. This is not the
-    /// sender's fault: it tries this when its beacon node has not seen the payload yet.
+    /// Rejects a duplicate of a known payload if it comes without blobs and the receiving beacon node did not build it. The sender is not
+    /// at fault, because it tries such a submission when its beacon node has not seen the payload yet.
     pub(crate) fn check_copy(&self, state: &ChainState) -> Result<(), Rejection> {
         if state.known.contains(self.slot(), &self.fingerprint) {
             self.check_blobs_are_there(state)

@@ -84,13 +84,17 @@ impl ChainState {
         })
     }
 
-    /// Returns the filler content for a beacon node's payload. A builder's payload is the same on every beacon node.
+    /// Returns the parameters for the dummy transactions and extra data in a beacon node's payload. A builder's payload is the same on
+    /// every beacon node.
     pub(super) fn filling(&self, node: u8, by_builder: bool) -> Filling {
         Filling { node: if by_builder { 0 } else { node }, kib: self.scenario.payload_kib }
     }
 
-    /// Records that a beacon node has built a block, and stores `kept` for when the block comes back signed. Builders' pre-Gloas blocks are
-    /// stored until after their epoch. Since Gloas, only the latest slot's blocks are stored, so that their payloads can be requested.
+    /// Records that a beacon node has built a block. `kept` is the unsigned proposal, which is stored for use when the signed block is
+    /// submitted.
+    ///
+    /// Before Gloas, builders' blocks are stored until their epoch is over. From Gloas on, blocks are stored so that their payloads can be
+    /// requested, but only for the latest slot.
     pub(crate) fn note_built(
         &mut self,
         request: &BlockRequest,

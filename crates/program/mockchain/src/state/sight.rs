@@ -19,7 +19,8 @@ impl ChainState {
         Some(self.spec.slot_start_ns(slot) + node.seen_ns(slot, imported_ns))
     }
 
-    /// Whether a beacon node ever sees a block. True for an unknown block.
+    /// Whether this block is part of the beacon node's simulated view of the chain, which may be frozen or on a different fork. Returns
+    /// true if the mock chain does not know the block.
     pub(crate) fn follows(&self, node: &BeaconNode, block: &Root) -> bool {
         let Some(block) = self.tree.any_block(block) else { return true };
         match (node.behaviour.view, block.other_fork) {

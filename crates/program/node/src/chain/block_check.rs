@@ -11,7 +11,8 @@ use eth::Root;
 use super::ChainClient;
 
 impl ChainClient {
-    /// Looks up a block that a value for this duty attests to or builds on, and returns what the beacon nodes know about it.
+    /// Looks up `block` on the beacon nodes, and returns the result as an engine input. `block` is the head of an attestation, or the
+    /// parent of a block, that was put forward for `duty`.
     pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
         let client = self.retrying_client().noting_source();
         let mut check = BlockCheck::new(duty, block, &self.config.spec);

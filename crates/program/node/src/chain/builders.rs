@@ -49,8 +49,8 @@ impl Builders {
     /// Returns the weight of a builder's bid relative to the local payload, in percent.
     ///
     /// Before Gloas, bids come from relays that the operator chose, so by default any bid wins. From Gloas on anyone may bid, so by default
-    /// a bid must pay more than the local payload. The stricter default also applies to a node that merely follows its peers, since its
-    /// operator never opted for lower bids.
+    /// a bid must pay more than the local payload. That stricter default also applies if the node takes its builder setting from its peers,
+    /// because its operator never agreed to accept bids below the local payload's value.
     pub(super) fn boost_factor(&self, fork: Fork) -> u64 {
         let are_listed = fork >= Fork::Gloas && !self.list.borrow().builders.is_empty();
         if !self.are_wanted() && !are_listed {
@@ -64,7 +64,8 @@ impl Builders {
 impl ChainClient {
     /// Returns the builder authorizations to sign for the epoch's proposals in future slots. Empty before Gloas.
     ///
-    /// A node signs them even if its boost factor is 0, because the other leaders need its signature.
+    /// A node signs them even if its own boost factor is 0. Another node may lead the proposal, and needs this node's partial signature to
+    /// request bids.
     pub(crate) fn wanted_builder_requests(
         &self,
         resolved: &EpochDuties,
@@ -111,8 +112,8 @@ impl ChainClient {
         }
     }
 
-    /// Stores signed authorizations, even those for builders that this node does not use. Its peers may adopt a new builder list slightly
-    /// earlier.
+    /// Stores the cluster's signed authorizations for requesting bids from builders. Those for builders that this node does not use are
+    /// stored too, because peers may adopt a new builder list slightly before this node does.
     fn keep_builder_requests(&self, requests: &[SignedBuilderRequestAuth]) {
         let store = self.config.builder_requests.clone();
         store.add(requests, self.current_slot());

@@ -104,8 +104,9 @@ impl ChainClient {
         Ok(done)
     }
 
-    /// Returns whether the validator's block in this slot counts as the cluster's proposal. It does unless this node knows that a different
-    /// block was decided. The block is then watched like one that this node published, because it may still be orphaned.
+    /// Checks the on-chain block in this duty's slot, and returns whether it counts as the cluster's proposal. Returns false if the block
+    /// cannot be fetched, or if it differs from `decided`, the block that the cluster agreed on. A block that counts is watched as if this
+    /// node had published it, because it may still be orphaned.
     async fn adopt_block(&self, duty: Duty, decided: Option<Root>) -> bool {
         let slot = duty.slot;
         let Ok(Some(block)) = self.config.client.block_if_shown(slot).await else {

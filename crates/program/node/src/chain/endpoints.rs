@@ -96,8 +96,8 @@ impl Findings {
         if is_behind { Some(own.slots_behind) } else { None }
     }
 
-    /// Returns the state of the first responsive endpoint in `positions`. Returns `None` if none has responded and some first poll is still
-    /// pending.
+    /// Returns the state of the first responsive endpoint in `positions`. Returns `None` if no endpoint has responded and at least one is
+    /// still being polled for the first time.
     fn best(&self, positions: &[usize]) -> Option<BeaconNode> {
         let responding = positions.iter().find_map(|at| Some((*at, self.statuses.get(at)?.as_ref()?)));
         let Some((position, status)) = responding else {
@@ -328,8 +328,9 @@ impl ChainClient {
     }
 }
 
-/// Returns the interval between peer count requests, and the interval between requests for a missing client name. Both are longer with
-/// short slots, where sync status and attestation data already take two requests per slot. These then add at most one request per epoch.
+/// Returns two polling intervals: one for the peer count, and one for the client name while that is unknown. On a chain with short slots,
+/// sync status and attestation data already take two requests per slot. Both intervals are then longer, so that they add at most one
+/// request per epoch.
 fn slow_intervals(slot: Duration, epoch: Duration) -> (Duration, Duration) {
     if slot < 2 * BETWEEN_POLLS { (2 * epoch, 4 * epoch) } else { (epoch, epoch) }
 }

@@ -16,7 +16,8 @@ use tokio::task::spawn_blocking;
 
 use super::ChainClient;
 
-/// The minimum delay before an exit is resubmitted to a busy beacon node. The next attempt after that comes an epoch later.
+/// The minimum delay before retrying an exit when the beacon node is busy. If that one retry fails too, the exit is resubmitted an epoch
+/// later.
 const BUSY_DELAY: Duration = Duration::from_millis(250);
 
 type Exits = Vec<(GroupKey, SignedVoluntaryExit)>;

@@ -16,9 +16,10 @@ pub(super) struct FetchLog(BTreeMap<Duty, Fetches>);
 struct Fetches {
     /// The latest error from each beacon node. The key `None` is for a request that was not aimed at a specific node.
     errors: BTreeMap<Option<BeaconNodeId>, String>,
-    /// Whether a specifically queried beacon node has served the duty, or the failure of all of them has already been logged.
+    /// Whether further errors for this duty go unlogged. Set once a request to a specific beacon node has succeeded, or once the failure of
+    /// all beacon nodes has been logged.
     is_settled: bool,
-    /// What the best block pays, in Gwei.
+    /// The highest value among the blocks fetched for this duty so far, in Gwei.
     best_gwei: Option<u64>,
 }
 
@@ -30,7 +31,7 @@ impl FetchLog {
         self.0.entry(duty).or_default()
     }
 
-    /// Records that a specifically queried beacon node has served the duty.
+    /// Records that a request to a specific beacon node has returned this duty's data. Errors from other beacon nodes are then not logged.
     pub(super) fn note_served(&mut self, duty: Duty) {
         self.fetches_of(duty).is_settled = true;
     }

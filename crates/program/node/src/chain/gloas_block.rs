@@ -17,11 +17,11 @@ use super::ChainClient;
 /// How long a beacon node may wait for the builders that it queries directly.
 const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a finished block waits for the lookup of its parent's payload.
+/// How long to keep waiting for the parent block's payload hash after the new block has been built. The two are requested concurrently.
 const PARENT_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// How long to keep waiting for the request with builders after the fallback request has returned a block. If both return the same block,
-/// they finish at nearly the same time.
+/// How long to keep waiting for the block request that lists builders, once the fallback request without builders has returned a block. If
+/// both requests return the same block, they finish at nearly the same time.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether the beacon node has considered the builders' bids for a block.
@@ -29,13 +29,13 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) enum Bids {
     Considered,
     Lost,
-    /// The block request that lists the builders has not received a response yet.
+    /// Not known yet, because the block request that lists the builders is still pending.
     Unknown,
 }
 
 impl ChainClient {
-    /// Awaits a block, and returns it with the hash of the payload that its parent committed to. A block shows which payload it builds on,
-    /// but not whether that is its parent's payload.
+    /// Waits for `production` to return a block. Also returns the hash of the payload that the block's parent committed to, if known. That
+    /// hash needs a separate lookup: a block names the payload that it builds on, but does not say whether that payload is its parent's.
     ///
     /// The parent is nearly always the head, so the head block is fetched concurrently.
     pub(super) async fn with_parents_payload(
@@ -129,8 +129,9 @@ impl ChainClient {
         Ok(block)
     }
 
-    /// Waits for the late response to the request with builders, and records the bids as lost unless it is the same block as `taken`. Teku
-    /// builds one block per slot and returns it for every request, so only this response shows whether bids were lost.
+    /// Determines whether builders' bids were lost by using `taken`, the block from the fallback request without builders. Waits for the
+    /// pending `with_builders` request, and records the bids as lost unless it returns the same block. The comparison is needed because
+    /// Teku builds one block per slot and returns it for every request.
     pub(super) async fn compare_late_block(
         self,
         slot: Slot,
@@ -150,10 +151,12 @@ impl ChainClient {
         self.config.status.update(|state| state.note_bids(slot, lost));
     }
 
-    /// Returns the block from the request with builders, or else from a fallback request without them, which is sent only when needed.
+    /// Returns the block from the `with_builders` request. If that request fails or takes too long, uses the fallback request
+    /// `without_builders`, which is sent only when needed.
     ///
     /// A beacon node should skip a builder that hangs, sends garbage or signs with the wrong key. The fallback covers beacon nodes that do
-    /// not. But it must not displace the block of a beacon node that merely gave the builders their full second.
+    /// not. A beacon node may wait up to `BUILDERS_TIMEOUT` for the builders, so the fallback's block is used only after a further grace
+    /// period.
     pub(super) async fn produce_with_fallback(
         &self,
         slot: Slot,

@@ -43,7 +43,8 @@ struct Pacer {
     /// The events waiting to be forwarded: at most one per topic, in order of arrival.
     waiting: Vec<Announcement>,
     delay: Duration,
-    /// When the next event may be forwarded. While events are rare, this lags behind the current time by up to one burst's worth of delays.
+    /// The earliest time at which the next event may be forwarded. Each forwarding advances it by `delay`. While events are rare it falls
+    /// into the past, which allows a burst of up to `BURST` events.
     free_at: Instant,
 }
 
@@ -55,7 +56,8 @@ impl Pacer {
         pacer
     }
 
-    /// The earliest that `free_at` can be.
+    /// Returns the lower bound for `free_at`, the time at which the next event may be forwarded. The bound limits the burst after an idle
+    /// period to `BURST` events.
     fn earliest_free_at(&self, now: Instant) -> Instant {
         now.checked_sub(self.delay * (BURST - 1)).unwrap_or(now)
     }

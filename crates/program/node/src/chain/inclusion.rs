@@ -29,10 +29,10 @@ const BLOCKS_A_SLOT: usize = 3;
 /// After this many slots, an attestation counts as not included, until a later block includes it.
 const GRACE_SLOTS: u64 = 2;
 
-/// The validators whose published attestations or sync committee messages for a duty no block has included yet.
+/// Tracks one duty's attestations or sync committee messages that were published but are not in a block yet.
 pub(super) struct Awaited {
     validators: BTreeSet<ValidatorIndex>,
-    /// The slot of the next block to search for these validators' messages.
+    /// The slot of the next block to check for the messages of `validators`.
     next: Slot,
     /// Whether the messages that were not included have already been counted in the metrics.
     is_counted: bool,
@@ -175,8 +175,8 @@ impl ChainClient {
         Ok(voters.map(|voters| voters.concat()))
     }
 
-    /// Checks over the following slots whether a published block is on chain. It counts as orphaned only if it is missing at the last
-    /// check. Once the block has a descendant, the checks in between are skipped unless there is a reorg.
+    /// Checks in each of the following slots whether a published block is on chain. The block counts as orphaned only if it is missing at
+    /// the final check. Once it has a descendant, only the final check is made, unless there is a reorg.
     async fn watch_block(self, duty: Duty, block: Root) {
         let slot = duty.slot;
         let mut after = 0;

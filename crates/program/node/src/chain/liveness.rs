@@ -26,8 +26,8 @@ enum Unknown {
 impl ChainClient {
     /// Queries which validators were live in `epoch`, for the doppelganger check.
     ///
-    /// While a restored node's key shares may be outdated, an epoch without attestations does not pass the check. A cluster with newer
-    /// shares may just be offline, and two sets of shares that both sign can get a validator slashed.
+    /// A node restored from a backup may have outdated key shares. Until that is ruled out, an epoch without attestations does not pass the
+    /// check: nodes with newer shares may just be offline. If the old and the new shares both sign, the validator can get slashed.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
         let mut live = self.query_synced_beacon_nodes(epoch).await;
         if live.as_ref().is_some_and(BTreeSet::is_empty) && self.state.doubts_shares.load(Ordering::SeqCst) {
@@ -41,8 +41,10 @@ impl ChainClient {
         Input::Liveness { epoch, live }
     }
 
-    /// Probes the beacon nodes' liveness API in each slot of the doppelganger check, and never returns. This detects missing support early:
-    /// the check's own first request comes only after a whole epoch, and its next one an epoch after a fix.
+    /// Probes the beacon nodes' liveness API in each slot of the doppelganger check. Never returns.
+    ///
+    /// The check itself sends its first request only after a whole epoch, and then one per epoch. Probing shows sooner that the API is
+    /// unsupported, and also that the operator has fixed this.
     pub(super) async fn watch_liveness_support(&self) {
         let status = &self.config.status;
         while status.read(|state| state.is_checking_for_doppelgangers) {
@@ -54,8 +56,8 @@ impl ChainClient {
         std::future::pending().await
     }
 
-    /// Tests whether the beacon nodes support the liveness API. The status changes only if one responds, or if all reject the request. The
-    /// response is never used for the doppelganger check itself.
+    /// Tests whether the beacon nodes support the liveness API, and updates the warning in this node's status. The warning is cleared if
+    /// any beacon node responds, and set if all reject the request. The response is never used for the doppelganger check itself.
     pub(super) async fn probe_liveness(&self) {
         // Validators that are not on the chain need no liveness request.
         let Some(index) = self.state.indices.lock().keys().next().copied() else { return };

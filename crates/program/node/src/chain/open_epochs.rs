@@ -37,7 +37,7 @@ enum Request {
 struct OpenEpoch {
     /// Distinguishes this attempt from an earlier one that a reorg has made obsolete.
     attempt: u64,
-    /// The dependent root of the epoch's attester duties, if it was known from the head when the attempt started.
+    /// The dependent root of the epoch's attester duties, if the head provided it when this attempt to fetch the duties started.
     dependent_root: Option<Root>,
     first_requested_in: Slot,
     last_requested_in: Slot,
@@ -51,7 +51,7 @@ pub(super) struct OpenEpochs {
     attempts: u64,
 }
 
-/// The duty requests that one task makes for an epoch.
+/// A batch of requests for one epoch's duties, all sent by the same async task.
 pub(super) struct DutyRequests {
     pub(super) epoch: Epoch,
     pub(super) kinds: Vec<DutyKind>,

@@ -1,10 +1,15 @@
 //! Schedules optional beacon node requests, which no duty depends on. Some beacon nodes do nothing else while they compute such a response,
-//! so:
+//! so four rules apply.
 //!
-//! - each task sends its requests one at a time, in the last sixth of a slot;
-//! - requests that need a state are sent only in this operator's slots, so that no more beacon nodes are busy at once than may fail;
-//! - a response that runs into the next slot starts a backoff of several epochs, unless the beacon node served a probe in the meantime;
-//! - no state is requested that the beacon node would have to replay.
+//! Each task sends its requests one at a time, in the last sixth of a slot.
+//!
+//! Operators take turns, slot by slot, to send requests that need a beacon state. So no more of the cluster's beacon nodes are busy at once
+//! than the cluster can tolerate failing.
+//!
+//! A response that runs into the next slot starts a backoff of several epochs, unless the beacon node served a cheap test request in the
+//! meantime.
+//!
+//! No state is requested that the beacon node would have to replay.
 
 use std::time::Duration;
 
@@ -23,13 +28,14 @@ const TOLERATED_NS: i64 = 1_000_000_000;
 /// The initial and the maximum backoff, in epochs.
 const BACKOFF_EPOCHS: (u64, u64) = (2, 64);
 
-/// For how many epochs a state remains unfinalized, so that beacon nodes can serve it without a replay.
+/// The maximum age, in epochs, of a recent beacon state. Such a state is not finalized yet, so a beacon node can serve it without replaying
+/// blocks.
 const RECENT_EPOCHS: u64 = 2;
 
 /// How much work a request is for a beacon node.
 #[derive(Clone, Copy)]
 pub(crate) enum Effort {
-    /// The beacon node looks up a header or its checkpoints.
+    /// A cheap request, for which the beacon node only looks up a header or its checkpoints.
     Lookup,
     /// The beacon node loads a whole block, or the committees of its head state.
     Block,
@@ -58,8 +64,9 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Whether it is this operator's turn in `slot`. The order rotates each epoch, because no requests are sent in an epoch's last slot. If
-    /// epochs are too short for turns, as in a rehearsal, this is always true.
+    /// Whether it is this operator's turn in `slot` to send requests that need a beacon state. No requests are sent in an epoch's last
+    /// slot, so the order rotates each epoch to keep that slot from always falling to the same operators. Always true if epochs are too
+    /// short to take turns, as in a rehearsal.
     fn has(self, slot: Slot, spec: &Spec) -> bool {
         let groups = self.nodes.div_ceil(qbft::faults(self.nodes).max(1)) as u64;
         spec.slots_per_epoch <= groups
@@ -76,8 +83,8 @@ struct BackoffWindow {
 }
 
 impl BackoffWindow {
-    /// Returns the backoff after a late response in epoch `now`. It is twice as long as the previous one, unless responses have since been
-    /// timely for as long as that one lasted.
+    /// Returns the backoff after a late response in epoch `now`. Each backoff is twice as long as the previous one, up to `longest` epochs.
+    /// The length is reset if the previous backoff was followed by an equally long period without late responses.
     fn next(self, now: Epoch, longest: u64) -> BackoffWindow {
         let last = if now.0 < self.until.0 + self.epochs { self.epochs } else { 0 };
         let epochs = (2 * last).max(BACKOFF_EPOCHS.0).min(longest);
@@ -110,12 +117,13 @@ impl Pace {
         }
     }
 
-    /// Caps the backoff at `epochs`, for a task whose last response becomes misleading once it is older than that.
+    /// Caps the backoff at `epochs`. Use this for a task whose data would be misleading if it went unrefreshed for longer.
     pub(crate) fn with_max_backoff(self, epochs: u64) -> Pace {
         Pace { max_backoff: epochs, ..self }
     }
 
-    /// Creates a `Pace` for tests, which never delays the requests of a single-operator cluster.
+    /// Creates a `Pace` for tests, with no request budget or time window. Operators still take turns, so it is only free of delays in a
+    /// single-operator cluster.
     #[cfg(test)]
     pub(crate) fn unlimited(chain: ChainClient) -> Pace {
         Pace { left: u32::MAX, until_ns: i64::MAX, ..Pace::new(chain) }
@@ -138,7 +146,8 @@ impl Pace {
         }
     }
 
-    /// Checks that a state from `epoch` may be requested in the epoch `now`.
+    /// Checks whether a request for a beacon state from `epoch` may be sent in epoch `now`. Fails if optional requests are disabled or
+    /// backing off, or if the state is older than the operator's setting allows.
     pub(crate) fn allows(&self, epoch: Epoch, now: Epoch) -> Result<(), Withheld> {
         match self.chain.config.optional_requests {
             OptionalRequests::Off => Err(Withheld::Off),
@@ -148,8 +157,9 @@ impl Pace {
         }
     }
 
-    /// Waits for the request's turn, then sends it. A lookup is never withheld, since it may be needed to make use of an expensive
-    /// response.
+    /// Waits until an optional request may be sent, then sends it. Returns `Withheld` if the settings or a backoff forbid the request. An
+    /// `Effort::Lookup` request is never forbidden, since the caller may need it to make use of an expensive response that has already
+    /// arrived.
     pub(crate) async fn request<T>(
         &mut self,
         effort: Effort,
@@ -213,7 +223,7 @@ impl Pace {
         }
     }
 
-    /// Starts a backoff if a response that arrives at `now_ns` is late.
+    /// Starts a backoff for optional requests if the response, which arrived at `now_ns`, ran too far into the next slot.
     fn note_response(&mut self, now_ns: i64) {
         let config = &self.chain.config;
         let slot_ns = config.spec.slot_duration_ns();
@@ -238,15 +248,16 @@ impl Pace {
 }
 
 impl ChainClient {
-    /// Whether the cluster proposes in the slot after this one. On a test network the cluster may propose every block, so only the first of
-    /// consecutive proposals counts.
+    /// Whether the cluster proposes in the slot after `slot`, but not in `slot` itself. Optional requests are skipped in such a slot. The
+    /// second condition is for test networks, where the cluster may propose every block.
     pub(super) fn precedes_proposal(&self, slot: Slot) -> bool {
         let proposals = self.state.proposals.lock();
         proposals.contains(&Slot(slot.0 + 1)) && !proposals.contains(&slot)
     }
 }
 
-/// Returns the request's response, and the time at which the beacon node first served either the request or the probe.
+/// Waits for `request`, and returns its response together with the time at which the beacon node first proved responsive. That is when the
+/// response arrived, or when the cheap test request `probe` succeeded, whichever came first.
 async fn first_service<T>(
     request: impl Future<Output = T>,
     probe: impl Future<Output = bool>,

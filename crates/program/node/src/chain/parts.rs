@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-/// The timeout for retrying the failed parts, while the parts already fetched wait.
+/// The timeout for retrying the failed requests of a fetch that needs several. The successful responses are held back during the retry.
 const SECOND_TRY: Duration = Duration::from_millis(500);
 
-/// Requests all parts concurrently, and returns those that succeed.
+/// Fetches a duty's data that needs several requests, such as one aggregate per committee. Requests all parts concurrently, and returns
+/// those that succeed.
 ///
-/// The engine retries only if the whole fetch fails, and if a leader's value is missing a part, that part's duties are lost. So a part that
-/// fails while others succeed is retried once here.
+/// A part that fails while others succeed is retried once here, because the engine retries only if the whole fetch fails. Any part missing
+/// from the leader's value means that the duties for that part are missed.
 ///
 /// # Errors
 /// All parts failed.

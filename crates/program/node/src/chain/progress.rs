@@ -1,4 +1,4 @@
-//! The state outside the engine that responses to validator clients depend on.
+//! State that the validator API needs for its responses, but that is kept outside the duty engine.
 
 use std::collections::BTreeSet;
 

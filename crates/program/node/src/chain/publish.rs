@@ -16,7 +16,8 @@ use super::ChainClient;
 /// The backoff after a submission that no beacon node accepted or rejected.
 const BACKOFF: Backoff = Backoff::between_ms(250, 4_000);
 
-/// The backoff before a rejected signature is resubmitted. It may really be invalid, so there are few attempts.
+/// The backoff for resubmitting a signed message that a beacon node has rejected. The message may really be invalid, so there are few
+/// attempts.
 const REJECTION_BACKOFF: Backoff = Backoff::between_ms(250, 128_000);
 
 impl ChainClient {
@@ -128,7 +129,8 @@ impl ChainClient {
         }
     }
 
-    /// Counts the accepted signatures in the metrics, and starts tracking their inclusion in blocks. Returns their assignments.
+    /// Counts the accepted signatures in the metrics, and starts tracking their inclusion in blocks. Returns the accepted entries of
+    /// `assignments`, each of which identifies one validator's signature in the duty.
     fn note_accepted(
         &self,
         duty: Duty,
@@ -204,8 +206,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns a client that records each beacon node's publication result in the status. A submission also succeeds if a peer's copy
-    /// reaches the beacon node, so the overall result can hide a beacon node that cannot publish.
+    /// Returns a client that records each beacon node's publication result in the status. The overall result could hide a beacon node that
+    /// cannot publish, because a submission also counts as successful when that beacon node receives the same message from a peer.
     fn remembering_results(&self, client: &Client, duty: Duty) -> Client {
         let observed = Arc::clone(&self.config.status);
         client.observing_publications(move |position, result| {
@@ -245,7 +247,8 @@ fn at_indices<T: Clone>(items: &[T], indices: &[usize]) -> Vec<T> {
     indices.iter().filter_map(|index| items.get(*index)).cloned().collect()
 }
 
-/// Logs rejected signatures, of which `repeated` will be resubmitted. Only their first rejection and their final one are logged.
+/// Logs that a beacon node rejected signatures. `repeated` is how many of them will be resubmitted, and `was_repeated` means that this
+/// attempt was already a resubmission. Only the first and the final rejection are logged.
 fn log_rejections(duty: Duty, rejections: &[IndexedFailure], repeated: usize, was_repeated: bool) {
     let refused = rejections.len();
     let error = rejections.first().map_or("", |rejection| rejection.message.as_str());

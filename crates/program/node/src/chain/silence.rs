@@ -10,7 +10,8 @@ const HEADS: u8 = 3;
 pub(super) struct Silence {
     announced: Option<Slot>,
     polled: Option<Slot>,
-    /// How many heads in a row contradict `is_silent`.
+    /// The number of consecutive heads that had no event while the stream counts as working, or had one while it counts as silent.
+    /// `is_silent` flips when this reaches `HEADS`.
     contrary: u8,
     pub(super) is_silent: bool,
 }

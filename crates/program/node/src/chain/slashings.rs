@@ -16,8 +16,8 @@ use super::ChainClient;
 
 pub(super) const TOPICS: [&str; 2] = ["attester_slashing", "proposer_slashing"];
 
-/// How many times per slot to query the status of possibly slashed validators, however many events a beacon node sends. The queried beacon
-/// node may get the block later than the one that announces it first.
+/// How many times per slot to query the status of possibly slashed validators, however many events a beacon node sends. One query is not
+/// enough, because the queried beacon node may get the block later than the beacon node that announced it.
 const QUERIES_A_SLOT: u32 = 4;
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ pub(super) struct SlashingWatch {
     suspects: Mutex<BTreeMap<ValidatorIndex, Slot>>,
     /// Notified on each slashing event.
     events: Notify,
-    /// The validators whose slashings count for the brake.
+    /// The recently slashed validators. They trigger the brake, which stops the cluster's other validators after a slashing.
     pub(super) recent: watch::Sender<BTreeSet<ValidatorIndex>>,
 }
 

@@ -17,8 +17,8 @@ use super::ChainClient;
 /// How many epochs before its period the next sync committee is subscribed, so that beacon nodes have time to find peers in its subnets.
 const SYNC_EPOCHS_AHEAD: u64 = 4;
 
-/// Slots before a proposal in which its validator is subscribed again. From Gloas on, Prysm prepares payloads only for validators
-/// that it knows from a subscription.
+/// How many slots before a proposal the proposer's subnet subscription is resent. From Gloas on, Prysm prepares payloads only for
+/// validators that it knows from a subscription.
 const PROPOSAL_SLOTS_AHEAD: u64 = 2;
 
 /// What the beacon nodes should be subscribed to.
@@ -120,7 +120,8 @@ impl Wanted {
 }
 
 impl Batch {
-    /// Whether the problem is one that some beacon nodes always have with this batch.
+    /// Whether the error is expected for this batch. Some beacon nodes always respond with HTTP 400 to sync committee subscriptions for
+    /// exited validators.
     fn is_expected(self, problem: &Problem) -> bool {
         matches!(self, Batch::SyncMembers { have_exited: true, .. })
             && matches!(problem, Problem::Status { code: 400, .. })
@@ -163,8 +164,8 @@ impl Sent {
         }
     }
 
-    /// Records how many times the endpoint has recovered from a failure. After a new recovery it may have restarted, so all subscriptions
-    /// are due again.
+    /// Records how many times the endpoint has come back after a failure. If the count has changed, the beacon node may have restarted and
+    /// lost its subscriptions, so all of them are resent.
     fn note_recoveries(&mut self, recoveries: u64) {
         if self.recoveries != recoveries {
             self.recoveries = recoveries;
@@ -172,8 +173,10 @@ impl Sent {
         }
     }
 
-    /// Called once a slot. Marks for sending the subscriptions that have failed, and those of validators that propose soon. Sync
-    /// committee members are due in each epoch, because the restart of an endpoint whose events are not read may go unnoticed.
+    /// Marks subscriptions for resending. Call this once per slot.
+    ///
+    /// Failed subscriptions are resent, as are those of validators that propose soon. Sync committee subscriptions are resent every epoch,
+    /// because this node can miss the restart of a beacon node whose event stream it does not read.
     fn renew(&mut self, wanted: &Wanted, now: Slot, spec: &Spec) {
         let is_new_epoch = spec.epoch_of(self.slot) != spec.epoch_of(now);
         self.slot = now;
@@ -201,7 +204,7 @@ impl ChainClient {
         self.update_wanted(|wanted| wanted.set_attesters(epoch, duties, &self.config.spec));
     }
 
-    /// Schedules these validators to be resubscribed just before they propose.
+    /// Schedules these validators' attestation subnet subscriptions to be resent just before they propose.
     pub(super) fn subscribe_proposers(&self, proposers: &[ProposerSlot]) {
         self.update_wanted(|wanted| {
             wanted.proposers.extend(proposers.iter().map(|each| (each.slot, each.validator)))
@@ -224,8 +227,8 @@ impl ChainClient {
         members
     }
 
-    /// Subscribes the cluster's members of the next sync committee period, if that period begins soon after the epoch. After a failure,
-    /// the next request for duties tries again.
+    /// Sends the subnet subscriptions for the cluster's validators in the next sync committee, if its period begins within
+    /// `SYNC_EPOCHS_AHEAD` epochs after `epoch`. After a failure, the next request for duties tries again.
     pub(super) async fn subscribe_next_sync_members(self, epoch: Epoch, validators: Vec<ValidatorIndex>) {
         let next = next_period(epoch, &self.config.spec);
         if next.0 - epoch.0 > SYNC_EPOCHS_AHEAD {

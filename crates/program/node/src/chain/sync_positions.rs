@@ -9,14 +9,16 @@ use eth::{Epoch, Spec, SyncDuty, ValidatorIndex};
 
 use super::subscriptions::next_period;
 
-/// The cluster's sync committee members by requested epoch, each with all the positions that any response has listed.
+/// The sync committee duties of the cluster's validators, keyed by the epoch for which they were requested. Each duty combines the
+/// committee positions from all beacon node responses for that epoch.
 #[derive(Default)]
 pub(super) struct SyncPositions(BTreeMap<Epoch, Members>);
 
 type Members = BTreeMap<ValidatorIndex, SyncDuty>;
 
 impl SyncPositions {
-    /// Returns the members in a response for `epoch`, merged with those in earlier responses for that epoch and the previous one.
+    /// Records a beacon node's sync committee duties for `epoch`. Returns them merged with earlier responses for that epoch, and for the
+    /// previous epoch if it is in the same period.
     pub(super) fn complete(
         &mut self,
         epoch: Epoch,

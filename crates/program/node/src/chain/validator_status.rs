@@ -20,7 +20,7 @@ use super::subscriptions::next_period;
 /// The deposit queue is read once per epoch while it is short. The interval grows by one epoch for every this many queued deposits.
 const DEPOSITS_PER_EXTRA_EPOCH: usize = 4_000;
 
-/// The maximum interval between reads of a queue, in epochs: about an hour.
+/// The maximum interval between reads of one of the chain's queues, such as the pending deposits. In epochs, and about an hour.
 const MAX_READ_INTERVAL: u64 = 10;
 
 /// The maximum number of validators listed in one log line.

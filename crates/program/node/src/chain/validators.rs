@@ -16,7 +16,8 @@ use tokio::sync::watch;
 
 use super::ChainClient;
 
-/// How long fetching the known validators' duties waits for a response that may add more validators.
+/// How long to wait for the validator query when only some of the cluster's validators are known to be on chain. After this time, duties
+/// are fetched for the known ones alone.
 const WAIT_FOR_MORE: Duration = Duration::from_millis(500);
 
 /// The query for the cluster's validators. At most one runs at a time.
@@ -27,7 +28,8 @@ pub(super) struct ValidatorQuery {
     has_response: watch::Sender<bool>,
     /// The latest entry for each validator that any response has listed, sorted by index. The metrics and the dashboard share this list.
     listed: Mutex<Arc<Vec<Validator>>>,
-    /// The validators that some response has listed as not slashed.
+    /// The validators that this process has seen unslashed in a beacon node's response. If one of them is later reported as slashed, the
+    /// slashing is recent.
     once_unslashed: Mutex<BTreeSet<ValidatorIndex>>,
 }
 
@@ -54,8 +56,9 @@ impl ValidatorQuery {
         is_any_leaving
     }
 
-    /// Returns the slashed validators that are still active, or that this process saw before they were slashed. An older slashing must not
-    /// stop a cluster that has just been upgraded.
+    /// Returns the recently slashed validators: those that are still active, or that this process has previously seen unslashed. A recent
+    /// slashing stops the cluster's other validators. Older ones are ignored, so that they do not stop a cluster that has just been
+    /// upgraded.
     fn recently_slashed(&self, validators: &[Validator]) -> BTreeSet<ValidatorIndex> {
         let mut once_unslashed = self.once_unslashed.lock();
         let with = |is_slashed| {

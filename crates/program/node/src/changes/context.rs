@@ -37,9 +37,9 @@ pub(crate) struct Context {
     pub(crate) spec: Arc<Spec>,
     pub(crate) clock: Clock,
     pub(crate) ledger: CustodyHandle,
-    /// The connection to the keeper, which is the process that holds the key shares and the ledger.
+    /// The connection to the keeper, which is the process that holds the key shares and the slashing protection database.
     pub(crate) keeper: Link,
-    /// Why the node runs without a sandbox, in the same process as the key shares. `None` if the node is confined.
+    /// Why the node is not sandboxed, or `None` if it is. Without a sandbox, the node runs in the process that holds the key shares.
     pub(crate) unconfined_reason: Option<UnconfinedReason>,
     pub(crate) proofs: KnownProofs,
     pub(crate) peer_reports: PeerReports,
@@ -92,7 +92,7 @@ impl Context {
         }
     }
 
-    /// Returns the keystores in a directory, with the node's passphrase.
+    /// Returns the settings for loading key shares from the keystores in `directory`, using the node's configured passphrase and key cache.
     pub(super) fn keystores(&self, directory: std::path::PathBuf) -> ShareSources {
         let passphrase = self.config.validator_keys_passphrase.clone();
         let key_cache = Some(self.config.data.path(store::names::KEY_CACHE));

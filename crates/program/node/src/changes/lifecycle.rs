@@ -105,8 +105,8 @@ pub(super) async fn run(
     }
 }
 
-/// Returns true if any suggested change is still open. The data directory must then be polled, because approving a ceremony makes the node
-/// leave its sandbox, and ceremony files are in unwatched directories.
+/// Returns true if any suggested change is still open. If so, the caller must poll the data directory. The operator may approve a ceremony,
+/// for which the node must leave its sandbox, and the directory watcher does not cover the ceremony's files.
 fn has_open_change(context: &Context) -> bool {
     context.status.read(|state| state.changes.iter().any(|change| !change.is_closed))
 }

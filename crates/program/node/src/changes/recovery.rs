@@ -47,7 +47,7 @@ pub(super) struct RecoveryProtocol {
     pub(super) locks: Arc<Locks>,
     pub(super) share_bundles: ShareBundles,
     pub(super) catch_up: CatchUp,
-    /// The nodes that have sent a forged report. Each is logged only once.
+    /// The nodes that have sent a forged proof that a cluster lock was replaced. Each is logged only once.
     forgers: Mutex<BTreeSet<NodePublicKey>>,
 }
 

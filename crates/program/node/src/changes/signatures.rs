@@ -26,9 +26,9 @@ pub(super) struct Combining {
     attempts: BTreeMap<Id, Attempt>,
 }
 
-/// One job's attempt to combine the signatures of a suggestion.
+/// An attempt to combine the operators' partial signatures for a suggested cluster change. It runs as a background job.
 struct Attempt {
-    /// How many operators had released their signatures when the job started.
+    /// How many operators had sent their partial signatures when this attempt started.
     signers: usize,
     is_running: bool,
 }

@@ -102,7 +102,7 @@ impl FirstStart {
     }
 
     /// Returns true if more than one epoch remains until the new key shares start signing, as is usual when an operator joins the cluster.
-    /// The node then has time for slow work before it starts.
+    /// Slow startup work then cannot delay the node's first duties.
     pub(crate) fn is_far(&self, spec: &Spec) -> bool {
         let now = Clock::new(spec.genesis.genesis_time).now();
         let remaining_ns = self.shares.switch_time(spec).0.saturating_sub(now.0);
@@ -145,10 +145,12 @@ impl FirstStart {
         }
     }
 
-    /// Durably deletes the file that marks the key shares as unused. At every later start, the node then knows that the shares may have
-    /// signed. Call this after [`FirstStart::wait`].
+    /// Durably deletes the file that marks the key shares as unused, so that every later start knows that they may have signed. Call this
+    /// after [`FirstStart::wait`].
     ///
-    /// Returns the time from which the node may trust its ledger without a rollback check. `None` means that the check is needed.
+    /// A starting node normally runs a rollback check, which confirms with its peers that its slashing protection database is not outdated.
+    /// Unused shares can skip that check. Returns the time from which the database may be trusted without it, or `None` if the check is
+    /// needed.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {

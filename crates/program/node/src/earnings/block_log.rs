@@ -75,7 +75,8 @@ impl BlockLog {
     }
 }
 
-/// Returns the leader that has led a disproportionate share of the `latest` blocks, if any. Ignores blocks that involve past operators.
+/// Returns the consensus leader that has led a disproportionate share of the `latest` block proposals, if any. Ignores a block if its
+/// actual or scheduled leader is no longer in `peers`.
 fn skewed_share(latest: &[BlockSteps], peers: &[String]) -> Option<LeaderShare> {
     let position = |name: &Option<String>| {
         let (position, _) = (0..=u8::MAX).zip(peers).find(|(_, peer)| name.as_ref() == Some(peer))?;

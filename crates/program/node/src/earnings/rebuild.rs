@@ -18,8 +18,10 @@ use crate::keeper::openness::{UnconfinedReason, has_run_confined};
 /// path.
 pub const HISTORY_ROWS: &str = "--history-rows";
 
-/// Returns the path of the earnings history if it must be rebuilt before this node uses it. The rebuild is skipped if the operator disabled
-/// the sandbox, because the system may not support it.
+/// Returns the path of the earnings database if it must be rebuilt before use. That applies when this node runs unsandboxed but has run
+/// sandboxed before. A compromised node could have crafted the file, and SQLite would parse it in the process that holds the key shares.
+///
+/// The rebuild itself runs in a sandbox. It is skipped if the operator disabled the sandbox, because the system may not support it.
 pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>) -> Option<PathBuf> {
     let is_untrusted =
         open.is_some_and(|open| *open != UnconfinedReason::Setting) && has_run_confined(&config.data);
@@ -52,10 +54,10 @@ fn rebuild(path: &Path) -> Result<(), FileError> {
     earnings::import_rows(path, BufReader::new(rows), end_reader)
 }
 
-/// Confines this process, and writes the rows of the history to standard output.
+/// Sandboxes this process, then writes the rows of the earnings database at `path` to standard output.
 ///
 /// # Errors
-/// The process cannot be confined, or the history cannot be read.
+/// The process cannot be sandboxed, or the database cannot be read.
 pub fn write_history_rows(path: &Path) -> Result<(), FileError> {
     if let Some(why) = sandbox::blocker()? {
         return Err(io::Error::other(why).into());

@@ -31,8 +31,9 @@ impl NetParticipation {
         self.0.iter().map(|(member, net)| (*member, net * position_gwei)).collect()
     }
 
-    /// Returns the reward per committee position, if a single amount explains all rewards that the beacon node reported for this block. The
-    /// proposer is not used as the sample, in case its figure includes its reward for including the others' signatures.
+    /// Returns the reward per sync committee position, if a single amount explains all rewards that the beacon node reported for this
+    /// block. The amount is derived from a member other than the proposer, because the proposer's reported reward may also cover including
+    /// the others' signatures.
     pub(super) fn position_gwei(
         &self,
         reported: &BTreeMap<ValidatorIndex, i64>,

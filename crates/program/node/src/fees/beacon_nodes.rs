@@ -98,7 +98,8 @@ impl ChainClient {
         changed.or_else(|| self.config.fee_recipients.get(key).copied())
     }
 
-    /// Claims each beacon node that has no send in progress. Claims are per endpoint, so that a slow one does not delay the others.
+    /// Reserves each beacon node to which fee recipients are not currently being sent, and returns a guard for each. Beacon nodes are
+    /// reserved separately, so that a slow one does not delay the others.
     fn claim_free_endpoints(&self) -> Vec<EndpointClaim> {
         let mut sending = self.state.sending_fee_recipients.lock();
         let mut claims = Vec::new();

@@ -56,8 +56,10 @@ impl ChainClient {
         Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
     }
 
-    /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas. `since` is the slot in which this
-    /// node started signing them.
+    /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas.
+    ///
+    /// `since` is the slot in which this node started signing them. `TIMEOUT_SLOTS` after that, the node falls back to the registered gas
+    /// limit if a peer has signed a different limit.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
         if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
             return Vec::new();
@@ -89,8 +91,8 @@ impl ChainClient {
         self.config.preferences.preferred().published_for(preferences).is_some()
     }
 
-    /// Records this slot if its block is requested without published proposer preferences. This is needed because preferences are pruned
-    /// before the engine reports why a block was missed.
+    /// Adds `slot` to `without_preferences` if no proposer preferences were published for it. Call this when requesting the slot's block. A
+    /// separate record is needed because preferences are pruned before the engine reports why a block was missed.
     pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
         if self.config.preferences.preferred().latest(slot).is_none() {
             let mut slots = self.state.without_preferences.lock();
@@ -119,8 +121,8 @@ impl ChainClient {
 
     /// Refuses a validator client's proposer preferences if the cluster has published different ones for that proposal.
     ///
-    /// A gas limit that differs from the cluster's only causes a warning. If all validator clients use that limit, their proposer
-    /// preferences are better than none.
+    /// A gas limit that differs from the cluster's only causes a warning. If all validator clients use that limit, their signatures still
+    /// combine, and publishing those preferences is better than publishing none.
     pub(crate) fn check_client_preferences(&self, signed: &ProposerPreferences) -> Result<(), ApiError> {
         let ProposerPreferences { proposal_slot: slot, target_gas_limit: gas_limit, .. } = *signed;
         let published = self.config.preferences.preferred().published_for(signed);

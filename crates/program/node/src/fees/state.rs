@@ -95,8 +95,9 @@ impl FeeState {
         validators
     }
 
-    /// Accepts the fee recipients in published proposer preferences that this node would otherwise reject, since peers may have learned of
-    /// a change earlier or later than it did. Returns true if the engine needs the updated validator list.
+    /// Allows the fee recipients in published proposer preferences, even where this node's own settings would reject them. The peers that
+    /// signed the preferences may have learned of a fee recipient change at a different time than this node. Returns true if the engine
+    /// needs the updated validator list.
     pub(super) fn honour_published(&mut self, spec: &Spec) -> bool {
         let refused = |(key, published): &(GroupKey, eth::SignedProposerPreferences)| {
             let address = published.message.fee_recipient;
@@ -123,7 +124,8 @@ impl FeeState {
         !self.unstored.is_empty() || self.is_recipients_file_outdated
     }
 
-    /// Retries any failed writes. Then applies and returns the registrations in the overrides file that are new or have become due.
+    /// Retries any failed writes, then rereads the file of builder registrations that override those in the cluster lock. Applies and
+    /// returns the registrations that are new, or whose future timestamp has just been reached.
     pub(super) fn take_from_file(&mut self, now: Now) -> Vec<SignedValidatorRegistration> {
         self.store_registrations();
         if self.is_recipients_file_outdated {
@@ -134,10 +136,12 @@ impl FeeState {
         changed.into_values().collect()
     }
 
-    /// Accepts the newer, valid registrations from a peer, and adds them to the overrides file.
+    /// Accepts the newer, valid builder registrations from a peer, and adds them to the file that overrides the cluster lock's
+    /// registrations.
     ///
-    /// The peer's clock may be slightly ahead, and it sends each registration only once, so registrations that are due soon wait in the
-    /// file. Those dated further ahead are dropped without blaming the peer, because earlier releases forward them.
+    /// A registration dated slightly in the future is stored, and applied when its time comes. The peer's clock may be ahead, and the peer
+    /// sends each registration only once. One dated further ahead is dropped. That does not count as misbehaviour, because peers on earlier
+    /// releases forward such registrations.
     pub(super) fn take_from_peer(
         &mut self,
         mut sent: Vec<SignedValidatorRegistration>,

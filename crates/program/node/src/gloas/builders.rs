@@ -14,11 +14,12 @@ use url::{Host, Url};
 
 use crate::chain::ChainClient;
 
-/// If no listed builder has won any of this many consecutive blocks, all of them are reported as never winning.
+/// If this many consecutive blocks pass without a win for any builder on the builder list, every builder on the list is reported as never
+/// winning.
 const BLOCKS_WITHOUT_WINNER: usize = 8;
 
-/// While other builders are winning, a builder is reported once it has gone this many blocks per listed builder without a win. A builder
-/// that should win a quarter as often as the average is then reported by chance less than 2% of the time.
+/// Sets when to report a builder that never wins although others do. The limit is this number times the length of the builder list, in
+/// blocks without a win. A builder that should win a quarter as often as the average reaches that limit by chance less than 2% of the time.
 const BLOCKS_PER_BUILDER: usize = 16;
 
 const SAMPLED_BLOCKS: u32 = (BLOCKS_PER_BUILDER * BUILDERS_MAX) as u32;

@@ -112,8 +112,8 @@ impl ChainClient {
         }
     }
 
-    /// Records the epoch's future proposals as ones that the validator client must sign for. Slots that have already started are skipped,
-    /// because the client may not have had time for them.
+    /// Records the epoch's future proposals, for which the validator client is expected to sign proposer preferences and builder requests.
+    /// Slots that have already started are skipped, because the client may not have had time to sign.
     pub(crate) fn expect_client_proposals(&self, duties: &EpochDuties) {
         let spec = &self.config.spec;
         if spec.fork_at(duties.epoch) < Fork::Gloas {

@@ -1,5 +1,5 @@
-//! Keeps reporting a builder that paid less than it promised, for as long as the cluster trusts that builder. The cluster's next block may
-//! be months away.
+//! Reports a builder that paid less than it promised. The warning stays for as long as the cluster trusts that builder, because the
+//! cluster's next block, and so the next chance to notice, may be months away.
 
 use std::collections::BTreeMap;
 
@@ -24,8 +24,8 @@ pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     }
 }
 
-/// Returns the latest block in which a builder broke its promise and paid less than the cluster still trusts it for, with a command to
-/// revoke that trust.
+/// Returns the latest block for which a listed builder paid less than it promised, and also less than its current trust limit
+/// (`trusted_gwei`). The result includes a command that revokes that trust.
 fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<BrokenTrust> {
     let latest = fees.values().rev().find(|fee| listed.iter().any(|builder| is_breach_by(builder, fee)))?;
 

@@ -46,7 +46,7 @@ const MAX_LOGGED_DENIALS: usize = 32;
 
 /// What the keeper needs to start a confined node as its child process.
 pub struct Program {
-    /// The arguments with which this program is run again.
+    /// The command-line arguments for the child process, which runs the same executable as this process.
     pub arguments: Vec<OsString>,
     /// The keeper's first message to the child process. [`Child::begin`] returns this message in the child.
     pub greeting: serde_json::Value,
@@ -193,15 +193,16 @@ fn forward_log(from: impl Read, mut to: impl Write) {
     }
 }
 
-/// A keeper's child process that is not yet confined, and does not yet run the node.
+/// The node's child process at startup, before it enters the sandbox and runs the node. Its parent is the keeper, which holds the key
+/// shares.
 pub struct Child {
     requests: UnixStream,
     broker: OwnedFd,
 }
 
 impl Child {
-    /// Detaches this child process, and reads the keeper's first message. Must be called before the process opens a file or starts a
-    /// thread.
+    /// Detaches this child process from the terminal and from inherited file descriptors. Then reads the first message from its parent, the
+    /// keeper process that holds the key shares. Must be called before the process opens a file or starts a thread.
     ///
     /// # Errors
     /// No keeper has started this process.

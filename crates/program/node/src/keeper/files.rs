@@ -10,7 +10,8 @@ use store::row::{Access, Shape};
 
 use crate::Config;
 
-/// System files that the C library reads, mostly to resolve host names. The broker opens them for the node.
+/// System files that the C library reads, mostly to resolve host names. The file broker in the parent process opens them on behalf of the
+/// sandboxed node.
 ///
 /// A Landlock rule could allow direct access instead. But such a rule is bound to an inode, and stops applying when DHCP replaces the file.
 const SYSTEM_FILES: [&str; 10] = [
@@ -30,8 +31,8 @@ const SYSTEM_FILES: [&str; 10] = [
 /// `/run` or `/var/run`.
 const NAME_SERVICES: [&str; 3] = ["avahi-daemon/socket", "systemd/resolve/io.systemd.Resolve", "nscd/socket"];
 
-/// The paths that the node may read without the broker: its own `/proc` entries and executable, its CPU limits, and the libraries for name
-/// resolution.
+/// The paths that the sandboxed node may read directly, without having its parent process open them: its own `/proc` entries and
+/// executable, its CPU limits, and the libraries for name resolution.
 const READABLE: [&str; 9] = [
     "/proc/self",
     "/proc/self/exe",
@@ -51,7 +52,7 @@ const READABLE: [&str; 9] = [
 pub(super) struct CurrentFiles {
     config: Config,
     log: Option<PathBuf>,
-    /// The working directory, and the rights that were derived in it.
+    /// The cached file permissions, with the working directory against which their paths were resolved.
     derived: Mutex<(Option<PathBuf>, Files)>,
 }
 
@@ -62,7 +63,7 @@ impl CurrentFiles {
         CurrentFiles { config: config.clone(), log, derived: Mutex::new((working_directory, files)) }
     }
 
-    /// Returns the node's right to `path`, or `None` if the node has no access.
+    /// Returns the kind of access that the sandboxed node has to `path`, or `None` if it has no access.
     pub(super) fn right(&self, path: &Path) -> Option<Right> {
         let mut derived = self.derived.lock();
         let (derived_in, files) = &mut *derived;
@@ -202,8 +203,8 @@ fn tls_files(config: &Config) -> Vec<&PathBuf> {
     files
 }
 
-/// Returns the system paths that a node may read without the broker. Leaves out any path that contains the node's own files or one of
-/// `secrets`.
+/// Returns the system paths that a sandboxed node may read directly, without having its parent process open them. Leaves out any path that
+/// contains the node's own files or one of `secrets`.
 pub(super) fn readable(config: &Config, secrets: &[PathBuf]) -> Vec<PathBuf> {
     let node_files =
         [config.replaced_paths().keystores, config.data.lock().to_owned(), config.data.path(names::CHAIN)];

@@ -112,7 +112,8 @@ impl Link {
         self.request(request).await.map(drop)
     }
 
-    /// Returns a handle that reaches the keeper's ledger and key shares through this link.
+    /// Returns a handle for signing and for accessing the slashing protection database. It sends its requests over this link to the keeper,
+    /// the process that holds the key shares and the database.
     pub(crate) fn custody(&self, spec: Arc<Spec>) -> CustodyHandle {
         let link = self.clone();
         let custody_response = |reply| match reply {

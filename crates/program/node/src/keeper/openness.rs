@@ -14,7 +14,7 @@ use store::{DataDirectory, changes, names};
 
 use crate::{Config, Error};
 
-/// The content of [`names::RAN_CONFINED`] after a start as root.
+/// The content of [`names::RAN_CONFINED`], the file that marks that the node has run in the sandbox, if the last such run was as root.
 const AS_ROOT: &[u8] = b"root\n";
 
 /// The content of [`names::RAN_CONFINED`] after a start as a user other than root.

@@ -1,7 +1,8 @@
 //! Keeps the validator client's proposer config up to date (`store::proposer_config`).
 //!
-//! Programs that hold key shares parse this file, so the confined node must not write it. The node only triggers updates. The keeper takes
-//! the fee recipients from the lock, and from registrations whose signatures it has verified itself.
+//! Programs that hold key shares parse this file, so a compromised node could use it to attack them. The sandboxed node therefore only
+//! triggers updates, and the keeper (its privileged parent process) writes the file. The keeper takes the fee recipients from the lock, and
+//! from registrations whose signatures it has verified itself.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,7 +20,8 @@ use store::{cluster_files, fees, names};
 
 use crate::Config;
 
-/// The inputs to the proposer config that only the running node knows, and that it sends to the keeper.
+/// The inputs to the proposer config that only the running node knows. The node sends them to the keeper (the process that holds the key
+/// shares), which writes the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeFacts {
     /// Whether an external validator client signs for the node.
@@ -31,13 +33,14 @@ pub(crate) struct NodeFacts {
 /// The result of updating the validator client's proposer config.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outcome {
-    /// Whether this update replaced earlier content, which a running client still uses.
+    /// Whether this update replaced an earlier version of the file. A running validator client keeps using that version until it is
+    /// restarted.
     pub(crate) is_rewritten: bool,
     pub(crate) problem: Option<Problem>,
 }
 
-/// Returns the gas limit that a validator client must sign in its next proposer preferences. A client only reads its proposer config at
-/// startup, so even before the fork this is the limit for Gloas.
+/// Returns the gas limit that a validator client must sign in its next proposer preferences. Before Gloas, this is the limit scheduled for
+/// the fork's first epoch. The client needs it that early because it only reads its proposer config at startup.
 pub(crate) fn scheduled_gas_limit(spec: &Spec, schedule: &GasLimitSchedule) -> Option<u64> {
     let next_epoch = Epoch(EpochClock::of(spec).current_epoch().0.saturating_add(1));
     schedule.at(next_epoch.max(diagnosis::gloas::first_epoch(spec)?))
@@ -89,12 +92,14 @@ pub(crate) struct Writer {
     network: eth::Version,
     /// This operator's position in the lock.
     position: usize,
-    /// The verified fee changes. As in the node, they stay in effect if their file is lost.
+    /// The verified registrations that change a validator's fee recipient or gas limit. They stay in effect if their file is lost, just as
+    /// they do in the node's own fee state.
     changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
     /// When the next future-dated registration takes effect, in Unix seconds.
     next_due: Option<u64>,
     settings: Option<(Inputs, Settings)>,
-    /// The file's stamp and `has_client` at the last update, unless that update has to be retried.
+    /// The file's inode, length and change time at the last update, and whether an external validator client was in use then. Used to skip
+    /// unnecessary updates. `None` if the last update has to be retried.
     checked: Option<(Stamp, bool)>,
     problem: Option<Problem>,
     has_logged_write_error: bool,
@@ -196,8 +201,8 @@ impl Writer {
         Outcome { is_rewritten: false, problem: self.problem.clone() }
     }
 
-    /// Derives the node's inputs from its settings and files, without a running node. Returns `None` if the chain's constants are neither
-    /// built in nor stored.
+    /// Derives the proposer config inputs that a running node would send, using only the settings and files. Returns `None` if the chain's
+    /// constants are neither built in nor stored.
     fn facts_from_files(&self) -> Option<NodeFacts> {
         let spec = ChainFile::of(&self.config.data).known(self.network).ok()??.spec;
         Some(NodeFacts {

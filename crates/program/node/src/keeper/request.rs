@@ -13,10 +13,11 @@ use super::startup_checks::StartupChecks;
 use crate::RestartReason;
 use crate::error::Failure;
 
-/// A request from the node to its keeper.
+/// A request from the node to its keeper, the process that holds the key shares and the slashing protection database.
 ///
-/// No request returns a secret, or approves a change or an exit in the operator's name. A request can make the key shares expire
-/// sooner, but never later. Only a ceremony can promise a last epoch to the peers, or withdraw that promise.
+/// No request returns a secret, or approves a change or an exit in the operator's name. A request can make the key shares expire sooner,
+/// but never later. Only a key ceremony can promise the peers that the shares will stop signing after a given epoch, or withdraw that
+/// promise.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.
@@ -35,8 +36,8 @@ pub(crate) enum Request {
     /// `chain` is the content of `chain.json`. `has_new_shares` means that this is the first start with new key shares. `is_unused` means
     /// that no process can have signed with these new shares yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
-    /// Return the validators whose key shares are decrypted. Holds the decryption progress that the node last saw. The keeper responds as
-    /// soon as the progress differs from that, or immediately if it is `None`.
+    /// Long-poll for the validators whose key shares are decrypted. The field is the decryption progress that the node last saw. The
+    /// response comes as soon as the progress differs from that, or immediately if the field is `None`.
     Shares(Option<Decryption>),
     /// Decrypt the keystores of these validators next, in this order.
     DecryptFirst(Vec<GroupKey>),
@@ -89,18 +90,18 @@ pub(crate) enum Response {
     },
 }
 
-/// The keeper's progress in decrypting the keystores.
+/// The progress of keystore decryption, as reported to the node by the process that holds the key shares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decryption {
     /// Incremented when more key shares become ready for use. Any change wakes the node; the value itself means nothing.
     pub(crate) uses: u64,
-    /// How many times the keeper has logged the progress.
+    /// How many log lines about the decryption progress have been written so far.
     pub(crate) reports: u64,
     /// The result of the decryption: true if at least one keystore has opened. `None` until decryption has finished.
     pub(crate) are_open: Option<bool>,
 }
 
-/// How a node's run ended, as reported to its keeper.
+/// How a node's run ended. The node reports this to its keeper, the process that holds the key shares.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Ended {
     Stopped,

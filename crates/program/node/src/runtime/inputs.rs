@@ -44,8 +44,8 @@ impl Runtime {
         }
     }
 
-    /// Removes and returns the stored exits of the validators that this input makes known to the engine. The others stay queued, because
-    /// the engine would reject them.
+    /// If `input` carries an epoch's resolved duties, removes and returns the stored exits of the validators listed in it. Other exits stay
+    /// queued, because the engine rejects exits of validators that it does not know yet.
     fn take_submittable_exits(&mut self, input: &Input) -> Vec<eth::SignedVoluntaryExit> {
         let Input::Resolved(duties) = input else { return Vec::new() };
         self.stored_exits

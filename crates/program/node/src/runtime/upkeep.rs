@@ -55,8 +55,8 @@ impl Runtime {
         }
     }
 
-    /// Announces to the peers whether this node can perform its duties, which affects their advice on deposits, and whether it is ready for
-    /// Gloas.
+    /// Announces to the peers whether this node can perform its duties, and whether it is ready for Gloas. Peers use the first of these
+    /// when they advise their operators on deposits.
     pub(super) fn report_ability(&self) {
         let now = self.parts.clock.now();
         let validators = self.parts.keys.validator_count();
@@ -71,8 +71,8 @@ impl Runtime {
         self.parts.peer_reports.update(self.parts.me, |own| own.is_unable = is_unable);
     }
 
-    /// Returns true if the node's key shares are not known to work, so that it has to keep its old ones. For shares held by an external
-    /// validator client, only attestations can show that.
+    /// Returns true if the node's current key shares are not known to work. The node must then keep its old shares from before the last key
+    /// rotation. If an external validator client holds the current shares, only its attestations can show that they work.
     fn cannot_use_shares(&self) -> bool {
         let Components { engine, own_signing, keys, .. } = &self.parts;
         let lacks_shares = own_signing
@@ -106,7 +106,8 @@ impl Runtime {
         }
     }
 
-    /// Reports a new slot. At the start of an epoch the ledger is compacted.
+    /// Updates the metrics, the log and the status when a new slot has begun. In an epoch's first slot, also compacts the slashing
+    /// protection database.
     pub(super) fn note_slot(&mut self) {
         let now = self.parts.clock.now();
         let slot = self.parts.engine.slot_at(now);

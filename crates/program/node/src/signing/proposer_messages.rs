@@ -32,7 +32,8 @@ pub(crate) struct ProposerMessages {
     runtime: Handle,
 }
 
-/// The duties of an epoch, and the task that signs for its proposers. Dropping this ends the task.
+/// The duties of an epoch, and the task that signs the proposer preferences and builder authorizations for its proposals. Dropping this
+/// ends the task.
 struct Work {
     resolved: EpochDuties,
     _task: JoinSet<()>,
@@ -85,8 +86,8 @@ fn slot_now(client: &Client<EngineBackend>, chain: &ChainClient) -> Slot {
     chain.config.spec.slot_at_ns(client.now_ns())
 }
 
-/// Keeps signing until all proposer preferences are published or their slots have started. Until then, the fee recipient or the gas limit
-/// that peers sign can change, so nodes that signed at different times have to sign again.
+/// Signs the epoch's proposer preferences until each is published or its slot has started. Partial signatures only combine if all nodes
+/// sign the same fee recipient and gas limit. Those can change before publication, so the node signs again whenever they do.
 async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainClient, resolved: EpochDuties) {
     let mut submitted = Vec::new();
     let mut are_builders_queried = false;

@@ -19,8 +19,8 @@ use crate::error::Failure;
 use crate::keeper::link::Link;
 use crate::keeper::request::{Decryption, Request, Response};
 
-/// Signs with the key shares in the keeper's custody, and marks the signatures as valid in the [`KeyTable`]. This is safe because custody
-/// only holds key shares whose public keys are this node's in the cluster lock.
+/// Signs with the key shares held by the keeper process, and marks the signatures as valid in the [`KeyTable`] without verifying them. This
+/// is safe because the keeper only accepts a key share if the cluster lock lists its public key for this node.
 pub(crate) struct OwnShares {
     pub(super) keeper: Link,
     pub(super) custody: CustodyHandle,
@@ -43,9 +43,10 @@ impl OwnShares {
         Ok(Arc::new(shares))
     }
 
-    /// Tracks the keystore decryption until it finishes, and returns true if any keystore was decrypted. `on_ready` is called as key shares
-    /// become ready. `on_report`, which may be expensive, is called on each progress report and at the end. `urgent` returns the validators
-    /// to decrypt next, given those that are ready.
+    /// Tracks the keystore decryption until it finishes. Returns true if any keystore was decrypted.
+    ///
+    /// `on_ready` is called when more key shares have been decrypted. `on_report`, which may be expensive, is called on each progress
+    /// report and at the end. `urgent` receives the validators decrypted so far, and returns those to decrypt next.
     pub(super) async fn follow(
         &self,
         on_ready: impl Fn(),
@@ -67,11 +68,11 @@ impl OwnShares {
         false
     }
 
-    /// Signs the messages if the keeper holds the key shares for all of them. The keeper skips any block or attestation that is not
-    /// recorded in its ledger.
+    /// Signs the messages if the keeper process holds the key shares for all of them. The keeper skips any block or attestation that is not
+    /// recorded in its slashing protection database.
     ///
-    /// If another signer has some of the shares, nothing is signed here. `signer::Signers` then calls all signers in parallel, and stops
-    /// retrying a remote signer that refuses soon after the others have responded.
+    /// If another signer has some of the shares, nothing is signed here. `signer::Signers` then splits the messages between the signers,
+    /// and calls them in parallel.
     pub(super) async fn sign_recorded(
         &self,
         messages: &[(GroupKey, Message)],

@@ -43,9 +43,9 @@ pub(super) struct Chain {
     pub(super) known: KnownChain,
     pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
-    /// On the first start with new key shares, a time since which no other process can have used them.
+    /// Set on the first start with new key shares. No other process can have signed with those shares since this time.
     pub(super) unused_since: Option<duty::Time>,
-    /// True if this is the first start with new key shares, even if it comes late.
+    /// True if this is the first start with new key shares, even if the slot in which they took effect has already passed.
     pub(super) has_new_shares: bool,
 }
 

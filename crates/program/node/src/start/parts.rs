@@ -258,7 +258,8 @@ impl Parts<'_> {
         tasks.spawn("the earnings task", trusted.then(|()| collector.run()));
     }
 
-    /// Starts the tasks that manage cluster changes, restores, backups, the brake and the peers' addresses.
+    /// Starts the tasks that manage cluster changes, restores, backups and the peers' addresses. They also manage the brake, which stops
+    /// the cluster's other validators if one is slashed.
     pub(super) fn follow_lifecycle(
         &self,
         tasks: &mut Tasks,

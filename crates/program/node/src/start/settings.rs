@@ -252,7 +252,8 @@ fn nonce() -> [u8; 16] {
     nonce
 }
 
-/// Returns the initial setting for whether the node accepts builders' blocks, before any peer has reported its own.
+/// Returns the initial state for deciding whether the node accepts builders' blocks. It is based on the local configuration alone, because
+/// no peer has reported its setting yet.
 pub(super) fn builder_setting(config: &Config, membership: &Membership) -> duty::BuilderSetting {
     duty::BuilderSetting::new(
         membership.me,

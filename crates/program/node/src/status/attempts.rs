@@ -1,4 +1,5 @@
-//! Keeps the result of each component's latest attempt up to date, and persists it to disk. None of this blocks a duty.
+//! Tracks whether each component, such as a beacon node, signer or builder, succeeded in its latest attempt at each kind of work. The
+//! results are persisted to disk. None of this blocks a duty.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +20,8 @@ const EPOCHS_AHEAD: u64 = 3;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Restores the components' latest attempts from disk, then reviews them every slot and persists changes. Never returns.
+/// Maintains the record of whether each component, such as a beacon node or signer, succeeded in its latest attempt at each kind of work.
+/// Restores the record from disk, then updates it every slot and persists changes. Never returns.
 pub(crate) async fn keep(chain: ChainClient, identity: Identity, me: PeerIndex, data: DataDirectory) {
     note_builders(&chain);
     restore(&chain, data.clone()).await;
@@ -62,8 +64,8 @@ async fn review_each_slot(chain: &ChainClient, identity: &Identity, me: PeerInde
     }
 }
 
-/// Writes the attempts to disk when the open faults change, and applies the operator's dismissals. Without failures, it never touches the
-/// disk.
+/// Saves the components' latest results to disk whenever the set of unresolved failures changes. Also clears the failures that the operator
+/// has dismissed with `status --dismiss`. Without failures, it never touches the disk.
 async fn follow_files(status: Arc<Status>, data: DataDirectory) {
     let mut stored = status.read(open_faults);
     let mut has_warned = false;

@@ -1,4 +1,5 @@
-//! Shows in the status whether other users can read the node's secrets. Only the keeper can see those files.
+//! Shows in the status whether other users can read the node's secret files. The node cannot see those files itself, so it queries the
+//! keeper, the process that holds the key shares.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// that.
 const POLL_INTERVAL_WHILE_EXPOSED: Duration = Duration::from_secs(5);
 
-/// Polls the keeper for secrets that other users can read, and records them in the status. Runs until the task is aborted.
+/// Polls the keeper (the process that holds the key shares) for the paths of secret files that other users can read, and records the paths
+/// in the status. Runs until the task is aborted.
 pub(crate) async fn follow(status: Arc<Status>, keeper: Link) {
     let mut is_exposed = false;
 

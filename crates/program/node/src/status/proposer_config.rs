@@ -1,4 +1,5 @@
-//! Has the keeper update the validator client's proposer config, and shows the result in the status.
+//! Requests updates of the validator client's proposer config, and shows the result in the status. The keeper (the process that holds the
+//! key shares) writes the file.
 
 use std::time::Duration;
 
@@ -12,11 +13,12 @@ use crate::keeper::request::{Request, Response};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long the status advises restarting the validator client after its proposer config was rewritten. The node cannot see the restart,
-/// but `gloas::client` keeps reporting a client that sends outdated settings.
+/// How long the status advises restarting the validator client after its proposer config was rewritten. The advice has a time limit because
+/// the node cannot detect the restart. If the client keeps sending outdated settings, `gloas::client` reports that separately.
 const RESTART_REMINDER: Duration = Duration::from_secs(3_600);
 
-/// Periodically has the keeper update the proposer config, and records the result in the status. Runs until the task is aborted.
+/// Periodically requests that the keeper (the process that holds the key shares) update the proposer config, and records the result in the
+/// status. Runs until the task is aborted.
 pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: bool) {
     let spec = &chain.config.spec;
     let mut rewritten_at = None;

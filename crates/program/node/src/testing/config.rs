@@ -1,4 +1,4 @@
-//! The configuration of a node in tests. The test of an intruder includes this file too.
+//! The configuration of a node in tests. The integration test in `tests/intruder` also includes this file.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use store::DataDirectory;
 
 use crate::Config;
 
-/// The configuration of a node whose files `lock`, `key` and `ledger` lie in this place.
+/// Returns the configuration of a node whose `lock`, `key` and `ledger` files are in the directory `place`.
 pub(crate) fn at(place: &Path) -> Config {
     let file = |name: &str| place.join(name);
     let anywhere = ([127, 0, 0, 1], 0).into();

@@ -1,8 +1,9 @@
-//! What a node keeps on disk is there after a kill at any moment.
+//! Tests that the node's files survive the process being killed at any moment.
 //!
-//! A second process of this test program changes one file through the code that a node uses, as fast as it can. The changes are
-//! numbered from 1, and a reader finds the number of the latest one in the file. The test kills that process, and reads the file.
-//! A kill loses nothing that the system has been given, so only the crash sweep shows what a power cut leaves.
+//! The test starts a copy of itself as a writer process, which changes one file as fast as it can, using the node's own code. The changes
+//! are numbered from 1, and the latest number can be read back from the file. The test kills the writer, and then reads the file.
+//!
+//! A kill loses no data that has reached the kernel, so this does not simulate a power cut. Only `cargo xtask crash-sweep` covers that.
 
 mod files;
 
@@ -20,20 +21,21 @@ use self::files::{Change, Scene};
 struct Kept {
     name: &'static str,
     promise: Promise,
-    /// Opens the file as a starting node does, and returns what makes a change.
+    /// Opens the file as a starting node does. Returns a closure that writes one numbered change to it.
     open: fn(&Scene) -> Change<'_>,
-    /// The number of the latest change in the file, or 0 if the file is missing. A damaged file gives 0 or a panic.
+    /// Reads the file, and returns the sequence number of the latest change written to it, or 0 if the file is missing. A damaged file
+    /// gives 0 or a panic.
     read: fn(&Scene) -> u8,
 }
 
-/// When a change has to be in its file.
+/// A store's guarantee about when a write reaches its file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Promise {
-    /// When the call returns.
+    /// The change is in the file when the write call returns.
     AtReturn,
-    /// The same, but no other process can read the file while the writer runs.
+    /// The change is in the file when the write call returns, but no other process can read the file while the writing process runs.
     AtReturnAndLocked,
-    /// Soon after the call, and without a further one.
+    /// The change reaches the file soon after the write call returns, even if no further write follows.
     InBackground,
 }
 
@@ -124,20 +126,22 @@ fn each_file_that_a_node_writes_has_a_row_or_a_reason() {
     }
 }
 
-/// The test that is also the writer, if [`ORDER`] is set.
+/// The name of the test that is rerun as a child process to write the files. It acts as the writer if [`ORDER`] is set.
 const WRITER_TEST: &str =
     "testing::kills::each_file_has_its_latest_change_after_a_kill_and_is_whole_at_any_moment";
 
-/// The variable with a writer's order: its first and its last change, the file's name, and the directory.
+/// The environment variable with the instructions for the writer child process: the numbers of the first and last change to write, the
+/// file's name, and the directory.
 const ORDER: &str = "PHALANX_TEST_WRITER";
 
-/// The writer prints this and the number of a change when the call for that change has returned.
+/// The prefix of the line that the writer child process prints after each write call returns. The change's sequence number follows it.
 const RETURNED: &str = "returned ";
 
-/// The writer that is killed at work begins with change 3, and would end with this one.
+/// The number of the last change for the writer process that is killed while writing. That process starts with change 3, because an earlier
+/// one has written the first two.
 const LAST_CHANGE: u8 = 30;
 
-/// That writer is killed as soon as this change is seen.
+/// The test kills the busy writer process as soon as it sees the change with this number.
 const KILLED_AFTER: u8 = 12;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -165,7 +169,8 @@ fn kill_after_two_changes(kept: &Kept, scene: &Scene) {
     assert_eq!((kept.read)(scene), 2, "{} lacks the second of two changes", kept.name);
 }
 
-/// This writer starts from what the first kill has left.
+/// Kills a writer process while it is writing, and checks which change the file holds. The writer starts from the file that
+/// `kill_after_two_changes` left behind.
 fn kill_at_work(kept: &Kept, scene: &Scene) {
     let mut writer = WriterProcess::start(kept, scene, 3..=LAST_CHANGE);
     if kept.promise != Promise::AtReturnAndLocked {
@@ -182,8 +187,8 @@ fn kill_at_work(kept: &Kept, scene: &Scene) {
     );
 }
 
-/// Reads the file in a tight loop, from the first of these changes until it contains the last. Each read sees what a kill at that moment
-/// would leave behind, so no read may see less than the one before.
+/// Reads the file of `kept` in a tight loop until it holds the last change in `changes`. Each read sees what a kill at that moment would
+/// leave behind. So the change number must never decrease, or be below the start of `changes`.
 fn watch_until(kept: &Kept, scene: &Scene, changes: RangeInclusive<u8>) {
     let limit = Instant::now() + TIMEOUT;
     let mut latest = *changes.start();
@@ -200,7 +205,7 @@ struct WriterProcess {
     name: &'static str,
     child: Child,
     lines: Lines<BufReader<ChildStderr>>,
-    /// The latest change whose call is known to have returned.
+    /// The number of the latest change that the process has reported as written.
     returned: u8,
     /// What else the process has printed, such as a panic.
     other_lines: Vec<String>,
@@ -217,7 +222,7 @@ impl WriterProcess {
         WriterProcess { name: kept.name, child, lines, returned: 0, other_lines: Vec::new() }
     }
 
-    /// Returns whether there was another line.
+    /// Reads and records one line from the writer process's standard error. Returns false if there are no more lines.
     fn read_line(&mut self) -> bool {
         let Some(Ok(line)) = self.lines.next() else { return false };
         match line.strip_prefix(RETURNED) {
@@ -233,7 +238,7 @@ impl WriterProcess {
         }
     }
 
-    /// Returns the latest change whose call had returned.
+    /// Kills the writer process. Returns the number of the latest change that it reported as written.
     fn kill(mut self) -> u8 {
         self.child.kill().expect("the writer is ours");
         self.child.wait().expect("the writer ends");

@@ -167,7 +167,8 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares, unusable })
 }
 
-/// Checks that no cluster change is in progress that creates key shares which the backup would miss, or that is moving key shares.
+/// Checks that no cluster change would make the backup incomplete. Fails if a change is about to create new key shares, or is moving key
+/// shares.
 fn require_settled(
     sources: &Sources,
     lock: &Lock,

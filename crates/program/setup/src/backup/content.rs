@@ -14,8 +14,8 @@ pub(super) const FORMAT: u64 = 6;
 /// The suffix of the marker file for a dropped exit. Format 1 does not have these files.
 const DROPPED: &str = ".dropped";
 
-/// The files of a pending cluster change that are stored next to the ceremony's output directory. The journal is omitted because the output
-/// supersedes it.
+/// The files of a pending cluster change that are stored next to the ceremony's output directory, rather than inside it. The ceremony's
+/// journal (its log for resuming after a restart) is not backed up, because the output supersedes it.
 pub(super) const BESIDE_RESULT: [&str; 3] =
     [names::SUGGESTION, lock_rotation::PREVIOUS_LOCK, names::PEER_ADDRESSES];
 
@@ -51,7 +51,7 @@ pub fn named_file(flag: &str) -> String {
     format!("{}/{flag}", names::NAMED_FILES)
 }
 
-/// Returns the path in a backup of the ceremony's output file `name`.
+/// Returns the path inside a backup archive for `name`, a file from the ceremony's output directory.
 pub(super) fn in_result(name: &str) -> String {
     format!("{}/{}/{name}", names::NEXT, lock_rotation::OUTPUT)
 }

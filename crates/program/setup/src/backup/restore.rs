@@ -91,8 +91,8 @@ fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock>
     if is_whole { Some(next) } else { None }
 }
 
-/// Creates the restored ledger from `history`. It only contains the validators that the old ledger knew, so the signing history of any
-/// other validator must still be declared.
+/// Creates the restored slashing protection database from `history`. The new database only contains the validators that the old one knew.
+/// For any other validator, the operator must still import a signing history or declare that it has never signed.
 fn write_ledger(path: &Path, backup: &Backup, history: &Interchange) -> Result<(), store::Error> {
     let owner = Owner {
         genesis_validators_root: history.metadata.genesis_validators_root,

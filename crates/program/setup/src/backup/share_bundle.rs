@@ -139,13 +139,14 @@ impl Recovering<'_> {
         Ok(content)
     }
 
-    /// Returns the signing history to import before the node switches from this backup's lock to the bundle's lock, `new_lock`.
+    /// Returns the slashing protection history to import before the node switches from this backup's lock to `new_lock`. `bundle` is the
+    /// encrypted copy of the node's key shares for `new_lock`.
     ///
     /// If the bundle has new key shares and states the old shares' last epoch, the history forbids signing up to and including that epoch.
-    /// Otherwise, the history has one empty entry per added validator.
+    /// Otherwise, the history only declares that the validators added by `new_lock` have never signed.
     ///
-    /// The returned history does not cover what the node signed between the backup and the restore, so the node requests those signatures
-    /// from its peers before it signs again.
+    /// The history does not cover what the node signed between the backup and the restore, so the node requests those signatures from its
+    /// peers before it signs again.
     pub fn history(&self, bundle: &ShareBundle, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = bundle.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);

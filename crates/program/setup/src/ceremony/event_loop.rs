@@ -195,8 +195,9 @@ impl CeremonyLoop {
     }
 }
 
-/// Returns the peers that have not left yet, if the ceremony is in its last stage. This node only stays to announce that it is done, and
-/// the peers may already be gone if this node has restarted.
+/// Returns the peers that have not left yet, or an empty list unless the ceremony is in its last stage. In that stage this node only stays
+/// to announce that it is done. The caller stops waiting for these peers after a timeout, because they may have left while this node was
+/// restarting.
 fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
     let Waiting { stage, mut peers } = ceremony.waiting();
     peers.retain(|_| stage == Stage::Leaving);

@@ -30,7 +30,8 @@ pub(super) struct FeeHandover {
     running: Option<(Lock, FeeFiles)>,
     /// The valid registrations in the operator's overrides file when the ceremony started.
     at_start: Vec<SignedValidatorRegistration>,
-    /// Reasons why the output directory may be missing a fee recipient change.
+    /// The reasons why the new cluster directory may be missing a fee recipient change that should have been carried over from the old
+    /// cluster.
     doubts: Mutex<Vec<String>>,
 }
 

@@ -13,7 +13,8 @@ use super::call_off::used_twice;
 /// Capacity of the queue of rejected connections. An overflow is harmless, because a rejected peer reconnects.
 const REFUSED: usize = 16;
 
-/// Watches for reuse of the invitations that the operators joined with. Their own nodes no longer use them.
+/// Watches for connections that use an invitation after its operator has joined. The operator's own node no longer uses the invitation, so
+/// such a connection means that someone else has a copy.
 pub(super) struct UsedInvitations {
     operators: BTreeMap<PeerId, PeerIndex>,
     refused: mpsc::Receiver<PeerId>,

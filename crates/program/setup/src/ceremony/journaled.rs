@@ -94,7 +94,8 @@ impl JournaledCeremony {
     }
 
     /// Records a frame's digest, and returns true if the journal already has the frame. The ceremony may respond to a duplicate, but learns
-    /// nothing from it. `ShareKeys` frames are never duplicates, because the ceremony counts identical ones.
+    /// nothing from it. Always returns false for `ShareKeys` frames: a departing operator sends the same frame once per validator, and the
+    /// ceremony counts them.
     fn is_repeated(&mut self, entry: &JournalEntry) -> bool {
         let JournalEntry::Frame(frame) = entry else { return false };
         frame.channel != Channel::ShareKeys && !self.known.insert(digest(frame))
@@ -137,13 +138,14 @@ impl JournaledCeremony {
         self.ceremony.last_old_epoch()
     }
 
-    /// Returns true if this node has signed the lock, in which case another operator may already have keys.
+    /// Returns true if this node has signed the new cluster lock. Another operator may then have finished the ceremony and stored its new
+    /// key shares.
     pub(super) fn has_signed(&self) -> bool {
         self.ceremony.has_signed()
     }
 
-    /// Whether the journal can be deleted. After this node has signed the lock, another operator may have keys and need this
-    /// node to finish.
+    /// Whether the journal can be deleted: either this node has not signed the lock, or the ceremony has reached its last stage. In
+    /// between, another operator may already have key shares and need this node to finish.
     pub(super) fn can_delete_journal(&self) -> bool {
         !self.has_signed() || self.ceremony.waiting().stage == Stage::Leaving
     }

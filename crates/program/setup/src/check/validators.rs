@@ -11,8 +11,8 @@ use store::{DataDirectory, ledger_setup, names};
 
 use super::Config;
 
-/// Probes the validators' status and the beacon nodes' liveness API. Each client has one beacon node. `has_responded` is true if the node
-/// responded at its monitoring address.
+/// Probes the validators' status and the beacon nodes' liveness API. `clients` has one API client per beacon node. `has_responded` is true
+/// if the Phalanx node responded at its monitoring address.
 pub(super) async fn probe(
     config: &Config,
     lock: &Lock,

@@ -69,7 +69,8 @@ impl BeaconNodes {
         Ok(reported)
     }
 
-    /// Returns an error message if any beacon node is on a different chain than `network`, which would make the new keys useless with it.
+    /// Returns an error message if any beacon node is on a different chain than `network`. The new validator keys would be useless with
+    /// that beacon node.
     pub fn objection(&self, network: &Network) -> Option<String> {
         let (name, other) =
             self.chains.iter().find(|(_, version)| *version != network.genesis_fork_version)?;

@@ -20,7 +20,8 @@ use super::message::Member;
 use super::{AgreedDefinition, ClusterParams, Connection, Invitation, failed, listed, peer_addresses, saved};
 use crate::Error;
 
-/// The setup state of the operator who creates a cluster. Everything that it has committed to is saved on disk.
+/// The setup state of the operator who creates a cluster. The cluster parameters, the invitations and the nodes that have joined are saved
+/// on disk, so they survive a restart.
 pub struct Creator {
     path: PathBuf,
     key: NodeKey,

@@ -23,7 +23,8 @@ pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 /// The size of the fields before the addresses: key, operator index, expiry, secret and parameter hash.
 const FIXED_BYTES: usize = 33 + 1 + 4 + 16 + 32;
 
-/// All invitations from one node share this many characters after the prefix. The first `DISTINCT_LETTERS` characters distinguish them.
+/// After the prefix, all invitations from one node start with the same `COMMON_LETTERS` characters. They differ in the next few characters,
+/// up to position `DISTINCT_LETTERS`.
 const COMMON_LETTERS: usize = 52;
 const DISTINCT_LETTERS: usize = 56;
 

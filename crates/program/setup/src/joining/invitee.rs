@@ -54,7 +54,7 @@ struct Saved {
     members: Option<Vec<Member>>,
     /// Whether this operator has confirmed. From then on its node no longer uses the invitation.
     is_accepted: bool,
-    /// A rejection that has not been delivered to the creator's node yet.
+    /// This node's rejection of the cluster configuration, if it has not been delivered to the creator's node yet.
     #[serde(default)]
     #[serde(rename = "refusal")]
     rejection: Option<Rejection>,
@@ -76,7 +76,8 @@ impl Saved {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Rejection {
     why: String,
-    /// True if the creator's node contradicted the invitation or itself. False if this operator declined.
+    /// True if the creator's node sent data that differs from the invitation or from its own earlier responses. False if this operator
+    /// declined.
     differs: bool,
 }
 
@@ -286,7 +287,8 @@ struct Joining<'a> {
     host: &'a Host,
     /// Receives this operator's decision while the confirmation prompt is open.
     deciding: Option<oneshot::Receiver<bool>>,
-    /// Whether the cluster parameters were checked and suit this machine. The node does not join before that.
+    /// Whether the cluster parameters were received and passed the local checks, such as that the beacon node is on the same network. The
+    /// node does not join before that.
     has_seen_params: bool,
     /// When this node stops waiting, in Unix seconds.
     until: u64,
@@ -306,7 +308,7 @@ enum End {
     Declined,
     /// The creator's node contradicted the invitation or itself, which aborts setup for everyone.
     Differs(String),
-    /// The failure concerns only this node, or the others know of it already.
+    /// Setup failed, and the other operators need no notification. Either the failure concerns only this node, or they already know of it.
     Failed(Error),
 }
 
@@ -510,7 +512,8 @@ impl Joining<'_> {
         Ok(params)
     }
 
-    /// Prompts this operator once to confirm the definition with these nodes. The nodes must not change afterwards.
+    /// Builds the cluster definition from `members`, the creator's list of all nodes, and prompts this operator once to confirm it. Fails
+    /// if the list differs from one received earlier.
     fn take_members(&mut self, members: Vec<Member>, operator: &mut dyn Operator) -> Result<(), End> {
         let params = self.invitee.saved.params.as_ref().expect("it has the terms");
         let definition = super::definition(params, &members).map_err(|why| End::Differs(why.to_string()))?;

@@ -11,7 +11,7 @@ const MAX_ADDRESS: usize = 200;
 /// Maximum length of a nickname, in characters.
 const MAX_NICKNAME: usize = 32;
 
-/// A node's description of itself. A node that sends an empty record does not join, and only receives the cluster parameters.
+/// A node's description of itself. If `record` is empty, the node does not join, and only receives the cluster parameters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Member {
     /// The node's signed record (ENR).
@@ -53,7 +53,7 @@ pub(super) struct Request {
     pub(super) knows_params: bool,
     /// Whether the invitee declines the proposed cluster definition.
     pub(super) declines: bool,
-    /// Whether the invitee declines because the parameters or the nodes differ from those that it received earlier.
+    /// Whether the invitee declines because the cluster parameters or the list of nodes differ from what the creator sent earlier.
     #[serde(default)]
     pub(super) differs: bool,
 }

@@ -102,7 +102,8 @@ impl ClusterParams {
         serde_json::to_string(self).expect("they are representable in JSON")
     }
 
-    /// The hash that the invitations contain.
+    /// Returns the hash of these cluster parameters. Each invitation contains it, so that the invitee can verify the parameters that it
+    /// receives.
     pub fn hash(&self) -> Root {
         Root(Sha256::new().chain_update(b"phalanx terms\n").chain_update(self.text()).finalize().into())
     }
@@ -176,7 +177,7 @@ const GROUPS: usize = 5;
 const BYTES: usize = 8;
 const GROUP: u64 = 100_000;
 
-/// The scrypt cost parameter. One fingerprint takes 128 MiB and a third of a second.
+/// The scrypt cost parameter for the verification code. Computing one code takes 128 MiB and a third of a second.
 const LOG_N: u8 = 17;
 
 /// Returns the verification code for a definition: 25 digits, or 83 bits.

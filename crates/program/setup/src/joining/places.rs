@@ -20,7 +20,8 @@ pub(super) fn of_this_node(key: &NodeKey, connection: &Connection) -> Member {
     Member { record: Enr::new(key, ip, port).to_string(), addresses, nickname: connection.nickname.clone() }
 }
 
-/// Picks the address for the node's record. The record is permanent once signed, so a local address must not stand in for a host name.
+/// Picks the IPv4 address for the node's ENR, which cannot change once signed. If external addresses are configured, only those are
+/// considered. So if they are all host names, this returns `None` rather than a local address.
 fn lasting_address(connection: &Connection, addresses: &[String]) -> Option<SocketAddrV4> {
     let candidates = if connection.external.is_empty() { addresses } else { &connection.external };
     candidates.iter().find_map(|address| address.parse().ok())
@@ -118,7 +119,8 @@ fn mapped(connection: &Connection) -> Option<SocketAddr> {
     if let Mapping::Open { ip, tcp, .. } = connection.mapping { Some((ip, tcp).into()) } else { None }
 }
 
-/// Lists the possible fixes when the creator's node is unreachable. `forward` is the first one, port forwarding, worded for the reader.
+/// Lists the possible fixes when the creator's node is unreachable. The list starts with `forward`, the advice to forward a port. The
+/// caller supplies that text because it differs for the creator and the invitees.
 pub(super) fn ways_out(forward: &str) -> String {
     format!(
         "{forward}, let an operator with an open port create the cluster, or create it with a P2P relay in --p2p-relays"

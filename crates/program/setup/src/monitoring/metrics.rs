@@ -42,7 +42,7 @@ fn read(page: &str) -> NodeMetrics {
     }
 }
 
-/// One line of a metric.
+/// One sample of a metric, parsed from a line of the Prometheus text format.
 struct Series<'a> {
     /// The value of the label `peer`, if the line has that label.
     peer: Option<&'a str>,

@@ -123,10 +123,11 @@ pub fn blocked_exits<'a>(
     exits.iter().filter_map(warning).collect()
 }
 
-/// The warning that follows those of [`blocked_exits`].
+/// Warns that approving also signs the exits that the chain does not accept yet. Shown after the warnings from [`blocked_exits`].
 pub const BLOCKED_EXITS_ARE_SIGNED: &str = "your approval also signs these exits, and the nodes will publish each one as soon as the chain accepts it";
 
-/// Returns the first registration in `messages` that is not in effect and is too old to take effect, paired with the one in effect instead.
+/// Finds the first registration in `messages` that cannot take effect: it differs from the validator's current registration, but its
+/// timestamp is not newer. Returns it together with the current registration.
 pub fn first_outdated<'a>(
     messages: &'a [ValidatorRegistration],
     present: &'a Registrations,
@@ -145,8 +146,9 @@ pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations
     ))
 }
 
-/// Returns a warning if a registration changes the gas limit and also reverts to the lock's fee recipient or a previous one. That may be a
-/// mistake: earlier releases do not mark a change of the gas limit alone, and no signature covers the mark.
+/// Returns a warning if a registration changes the gas limit and also reverts to the lock's fee recipient or a previous one. The author may
+/// have meant to change only the gas limit. The `fee_recipients_as_of` field marks such a change, but cannot be relied on: earlier releases
+/// do not write it, and no signature covers it.
 ///
 /// `paid_instead` has the fee recipients that the node uses in place of those in `present`.
 pub fn returning_fees(

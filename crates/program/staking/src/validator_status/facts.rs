@@ -46,7 +46,7 @@ pub struct Facts {
 /// One validator's deposits in the queue, without those that the chain will drop.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Paid {
-    /// The validator's balance when the queue was read. Any later increase is taken to have come from the queue.
+    /// The validator's balance when the chain's deposit queue was read. Any later increase is assumed to come from those queued deposits.
     pub(super) balance: u64,
     /// The withdrawal credentials that the validator will have, if it is not on chain yet.
     pub(super) credentials: Option<Hash32>,
@@ -141,7 +141,8 @@ impl Facts {
         !self.is_stale
     }
 
-    /// Reads what all estimates need: the constants, finality, and the number of active validators.
+    /// Reads the data that every waiting time estimate needs: the chain's spec constants, whether the chain is finalizing, and the number
+    /// of active validators.
     pub async fn read_pace(&mut self, client: &Client) {
         let epoch = self.epoch();
         let slot = self.slot();

@@ -14,7 +14,8 @@ use crate::Error;
 use crate::chain_view::{ChainView, Endpoints};
 
 impl ChainView {
-    /// Returns facts that cover only the validators, without the chain's queues.
+    /// Returns a `Facts` snapshot of the chain with only the cluster's validators filled in. The chain's queues, such as the pending
+    /// deposits, are not read.
     pub fn facts(&self) -> Facts {
         Facts::new(self.spec.clone(), self.validators.clone(), unix_now())
     }
@@ -41,8 +42,9 @@ impl ChainView {
 }
 
 impl Request {
-    /// Checks the request against each beacon node separately. All that have a fresh head must allow the same transactions. If funds go
-    /// into a validator, every beacon node must confirm it.
+    /// Checks the request against each beacon node separately. Every beacon node with a recent head must accept the request and yield the
+    /// same transactions. For a top-up or consolidation, which moves funds into a validator, every configured beacon node must confirm the
+    /// request.
     ///
     /// # Errors
     /// Returns a message that explains why the request must not be sent.

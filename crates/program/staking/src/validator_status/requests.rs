@@ -41,7 +41,7 @@ impl fmt::Display for Named {
     }
 }
 
-/// What the wallet does for each validator of a request.
+/// The operation that the owner's wallet transactions perform on each validator in a `Request`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Add this many Gwei.
@@ -52,7 +52,7 @@ pub enum Action {
     Consolidate(Named),
     /// Withdraw this many Gwei.
     Withdraw(u64),
-    /// Exit without the cluster.
+    /// Trigger the exit from the withdrawal address (EIP-7002), which needs no signature from the cluster.
     Exit,
 }
 
@@ -63,7 +63,8 @@ pub struct Request {
     pub action: Action,
     /// The validators to act on. Only the sources of a consolidation may be outside the cluster.
     pub validators: Vec<Named>,
-    /// The withdrawal address that the owner typed to confirm that the stake goes somewhere other than expected.
+    /// The value of `--stake-goes-to`. It confirms the withdrawal address of the validator that receives funds, in case that address
+    /// differs from the cluster lock's or from a source validator's.
     pub stake_goes_to: Option<Address>,
 }
 

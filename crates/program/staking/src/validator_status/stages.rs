@@ -54,8 +54,8 @@ pub fn summaries(
     lock.validators.iter().enumerate().map(summary).collect()
 }
 
-/// Returns the validator's deposits that are still queued. Returns `None` if the queue has not been read, or if it did not contain a
-/// deposit that has since been credited.
+/// Returns the validator's deposits that are still queued. Returns `None` if the queue has not been read. Also returns `None` if the
+/// balance has since grown by more than all the deposits that were in the queue.
 pub(super) fn still_queued<'a>(facts: &'a Facts, key: &GroupKey) -> Option<&'a [(u64, Epoch)]> {
     let paid = facts.deposits.get(key)?;
     let balance = facts.validators.get(key).map_or(0, |known| known.balance);

@@ -30,7 +30,8 @@ enum DraftPlace {
 pub(super) enum Leftover {
     /// Fail with an error. The draft may contain the only copy of some keys, so the operator must inspect it.
     Refuse,
-    /// Overwrite a leftover draft. The draft might hold the only copy of some keys. So use this only when writing the same keys again.
+    /// Overwrite the temporary (draft) directory that an interrupted run left behind. It might hold the only copy of some keys, so use this
+    /// only when writing the same keys again.
     Replace,
 }
 
@@ -215,8 +216,8 @@ pub(super) fn split(directory: &Path) -> Option<(PathBuf, String)> {
     Some((parent.unwrap_or(Path::new(".")).to_owned(), name))
 }
 
-/// Returns the name of the draft for `name`. If the process is killed, its draft may stay behind with secrets in it. The name is always the
-/// same, so the next process finds that draft.
+/// Returns the temporary (draft) name under which `name` is written before it is renamed into place. If the process is killed, the draft
+/// may stay behind with secrets in it. The name is always the same, so the next process finds that draft.
 pub(super) fn draft_name(name: &str) -> String {
     format!(".{name}.draft")
 }

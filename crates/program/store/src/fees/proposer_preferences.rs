@@ -36,7 +36,8 @@ struct Shared {
     file: Mutex<Option<PathBuf>>,
     /// The gas limits of the lock's registrations.
     in_lock: BTreeMap<GroupKey, u64>,
-    /// The default gas limit that the registrations in the cluster lock use. `None` if the operators chose the limit themselves.
+    /// The gas limit in the cluster lock's registrations, if it was filled in as a default. `None` if the operators chose a limit in the
+    /// cluster definition.
     lock_default_gas_limit: Option<u64>,
 }
 

@@ -66,11 +66,11 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
 ///
 /// Call this before importing a history. `last_target` is the history's highest target epoch.
 ///
-/// Does nothing if a node has already run here. Also does nothing after a ceremony for new key shares. The old shares keep signing through
-/// a *handover* epoch, so the check would mistake them for a doppelganger.
+/// Does nothing if a node has already run here. Also does nothing after a ceremony for new key shares. The old shares keep signing until an
+/// agreed last epoch, so the check would mistake them for a doppelganger.
 ///
 /// # Errors
-/// The directory or a declaration cannot be read, or the marker cannot be written.
+/// The directory or a signing history file cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check_at_import(
     data: &DataDirectory,
     last_target: Epoch,
@@ -119,8 +119,9 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     directory::remove_durably(&data.path(names::KEYS_WATCHED))
 }
 
-/// Whether the history's last attestation is before the current epoch. If so, the keys were used elsewhere and need a doppelganger check.
-/// An attestation from the current epoch or later probably comes from this cluster.
+/// Whether the history's last attestation is before the current epoch. Such a history is assumed to come from another client, which may
+/// still be running, so the keys need a doppelganger check. A history that reaches the current epoch or later probably comes from this
+/// cluster.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }
@@ -131,7 +132,8 @@ fn last_target_of_any_validator(history: &Interchange) -> Option<Epoch> {
     history.last_target(include_every_validator)
 }
 
-/// Each of these files shows that Phalanx has run in a directory. The ledger shows that too, but is not listed here.
+/// Each of these files shows that Phalanx has run in a directory. The slashing protection database shows that too, but its path is
+/// configurable, so it is checked separately.
 const TRACES: [&str; 3] = [names::PEER_WATERMARKS, names::SELECTIONS, names::AFTER_CHARON];
 
 /// Looks for a file left by an earlier use of Phalanx in this directory. If such a file exists, an earlier ledger might have been lost, so

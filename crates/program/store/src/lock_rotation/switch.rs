@@ -205,8 +205,8 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Renumbers the peers' watermarks for the next lock. Then moves the files that come with the next lock into the data directory, and
-    /// deletes obsolete files.
+    /// Updates the stored record of each peer's highest signed epochs and slots to use the peer indices of the next lock. Then moves the
+    /// files that come with the next lock into the data directory, and deletes obsolete files.
     fn carry_over_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.previous, &self.next);

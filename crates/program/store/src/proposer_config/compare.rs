@@ -55,7 +55,8 @@ impl TryFrom<serde_json::Value> for Number {
 /// One setting in which the file differs from the cluster's settings.
 struct Difference {
     what: String,
-    /// The command or setting that would make the cluster or the node adopt the file's value.
+    /// The command or option that resolves the difference by changing the cluster's or this node's setting to the value in the proposer
+    /// config file.
     adopt: Option<String>,
 }
 
@@ -162,8 +163,8 @@ impl Settings {
         differences
     }
 
-    /// Describes the affected validators, and returns the flag that limits a suggestion to the first of them. No flag is needed if the
-    /// file has one value for the whole cluster.
+    /// Returns a description of the affected validators, and a `--validators` flag that limits the recommended command to the first of
+    /// them. The flag is empty if the proposer config file has the same value for all of the cluster's validators.
     fn scope<T: PartialEq>(&self, affected: &[(&ValidatorSettings, T)]) -> (String, String) {
         let (first, value) = &affected[0];
         if affected.len() == self.validators.len() && affected.iter().all(|(_, other)| other == value) {

@@ -1,4 +1,5 @@
-//! Decides which alerts are sent and when. It is a state machine from situations to messages, without a clock or a socket.
+//! Decides which alerts are sent and when. It is a pure state machine, without a clock or a socket. Its input is a snapshot of the node's
+//! current problems (a `Situation`), and its output is the messages to send.
 
 #[cfg(test)]
 mod tests;
@@ -62,7 +63,7 @@ struct SentAlert {
     /// All causes that have been reported since the problem started.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     causes: BTreeSet<String>,
-    /// Whether [`Concern::is_of_running_peer`] has been true at any time since the problem started.
+    /// Whether the problem has at any time concerned a peer that was online but could not sign. See [`Concern::is_of_running_peer`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_of_running_peer: bool,
 }

@@ -44,7 +44,7 @@ pub(super) struct Sources<'a> {
     pub(super) peer_names: &'a [String],
     pub(super) spec: &'a Spec,
     pub(super) slot: Slot,
-    /// The `blind_until` of the previous situation.
+    /// The last slot in which this node was unable to work, carried over from the previous `Situation`.
     pub(super) blind_until: Slot,
     pub(super) earnings: Option<&'a Summary>,
     pub(super) fees: Vec<Fee>,
@@ -68,7 +68,7 @@ pub(super) struct Situation<'a> {
     /// The names of the nodes, in the operators' order. Empty while the node starts.
     pub(super) peer_names: &'a [String],
     pub(super) margin: Option<String>,
-    /// The last slot in which this node itself was unable to work. Up to that slot, it may not have seen what its peers did without it.
+    /// The last slot in which this node itself was unable to work. Up to that slot, its record of what its peers did may be incomplete.
     pub(super) blind_until: Slot,
     /// Whether the node can do its duties.
     pub(super) is_working: bool,
@@ -163,7 +163,8 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Whether there is evidence that the problem with this key is resolved. `is_of_running_peer` comes from the problem's [`Concern`].
+    /// Whether there is evidence that the problem with the alert key `key` is resolved. `is_of_running_peer`, from the problem's
+    /// [`Concern`], means that a peer was online but could not sign. A new connection from that peer is then not enough evidence.
     pub(super) fn proves_end_of(&self, key: &str, is_of_running_peer: bool) -> bool {
         let Some((facts, verdict)) = &self.diagnosis else { return false };
         let subject = if key == START { Subject::NotReady } else { Subject::from(key.to_owned()) };
@@ -203,8 +204,8 @@ fn epoch_s(spec: &Spec) -> u64 {
     spec.slots_per_epoch * spec.slot_duration_ms / 1_000
 }
 
-/// Returns the problems for a startup, of this node or of its peers, that takes too long. A cluster outage that was already reported lasts
-/// until the restarted nodes sign.
+/// Returns the problems to report if this node or its peers take too long to start. The problem for slow peers uses the alert key of a
+/// cluster outage, so an outage that was already reported stays open until the restarted nodes sign.
 fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<Concern> {
     let debounce_s = START_EPOCHS * epoch_s(spec);
     let mut concerns = Vec::new();
@@ -363,16 +364,16 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     })
 }
 
-/// Whether a block was missed in the slot of this failure. Uses the facts rather than the verdict, which hides missed blocks while the
-/// cluster is down.
+/// Whether a block was missed in the slot of this failure. Checks the raw observations in `facts`, because the diagnosis derived from them
+/// hides missed blocks while the cluster is down.
 fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
     remembered(facts).iter().any(|other| {
         other.key == Subject::Loss(DutyKind::Proposer) && other.failed_slot == failure.failed_slot
     })
 }
 
-/// Returns the help text for a missed block: the cause and next step of each failure in that slot. The last failure's text has the command
-/// that clears them all.
+/// Returns the help text for a missed block: the cause and next step of each failure in that slot. The command that dismisses all of these
+/// failures appears once, in the last failure's text.
 fn help_for_block(slot: Slot, facts: &Facts) -> Option<String> {
     let mut failures = remembered(facts);
     failures.retain(|finding| finding.failed_slot == Some(slot));
@@ -408,15 +409,15 @@ fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
     Some(Concern { causes: gap_names(facts), ..concern })
 }
 
-/// Builds the alert for a change that awaits this operator's approval. The operator's own decision usually resolves it, so the resolution
-/// is not reported.
+/// Builds the alert for a cluster change that awaits this operator's approval. No message is sent when the alert clears, because that is
+/// usually the result of the operator's own decision.
 fn approval((change, task): (&Change, &Finding)) -> Concern {
     let help = format!("Suggested by {}. {}", change.author, task.step);
     Concern::new(&format!("change/{}", change.id), task.level, &task.title, &help, "").after(0)
 }
 
-/// Builds the alert for a proposed or missed block. The beacon node's rewards and this node's own view produce the same key, so whichever
-/// comes first is reported.
+/// Builds the alert for a proposed or missed block. The node can learn of the block from its own duties or from the beacon node's rewards
+/// data. Both produce the same alert key, so only the first is reported.
 fn block(slot: u64, is_missed: bool, details: String) -> Alert {
     let (outcome, level) = if is_missed { ("missed", Level::Poor) } else { ("proposed", Level::Good) };
     let title = format!("Block {outcome} in slot {slot}");

@@ -88,7 +88,8 @@ impl PublishedLog {
         }
     }
 
-    /// Logs the earlier slots in which only some attestations were published. A stuck validator must not hide the others for an epoch.
+    /// Logs the earlier slots in which only some attestations were published. A slot is normally logged once all of them are published, so
+    /// one stuck validator would otherwise delay the line by an epoch.
     pub fn begin_slot(&mut self, slot: Slot) {
         for (earlier, attestations) in self.slots.range_mut(..slot) {
             attestations.log_once(*earlier);
@@ -119,7 +120,7 @@ fn operators(report: &DutyReport) -> impl Iterator<Item = u8> {
     report.participants.iter().map(|share| share.number() - 1)
 }
 
-/// Formats a list of operators in the same way as the other log lines with this field.
+/// Formats operator numbers for the `operators` log field, as in `[0, 1, 2]`, so that the field looks the same in all log lines.
 fn list(operators: impl Iterator<Item = u8>) -> String {
     format!("{:?}", Vec::from_iter(operators))
 }

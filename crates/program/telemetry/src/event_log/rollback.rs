@@ -67,8 +67,9 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
     }
 }
 
-/// Logs an event of a restored node, which needs different wording. An outdated ledger is expected after a restore, and the doppelganger
-/// check then looks for other key shares rather than whole keys.
+/// Logs an event of a node that was restored from a backup, which needs different wording. An outdated slashing protection database is
+/// expected after a restore. Also, the doppelganger check then looks for nodes that sign with a different set of key shares, rather than
+/// for a client with the full validator key.
 pub(super) fn log_after_restore(event: &EngineEvent) {
     match event {
         EngineEvent::LedgerBehind { validators, seen, .. } => tracing::info!(

@@ -1,10 +1,11 @@
-//! Avoids blaming others for duties that started before this node did, because it could not see what they did then.
+//! Avoids blaming peers or other components for duties that began before this node started. The node was not running then, so it may have
+//! missed their messages.
 
 use duty::{Duty, DutyKind, EngineEvent, Reason, Time};
 use eth::{Slot, Spec};
 
-/// The reasons for a missed duty that only mean that something never reached this node. They may be replaced, unlike this node's own
-/// rejections and failures.
+/// The reasons for a missed duty that only mean that something never reached this node. Just after a start or key rotation, they are
+/// reported as `StartedLate` or `Switch` instead. This node's own rejections and failures always keep their reason.
 const UNSEEN: [Reason; 14] = [
     Reason::DutiesUnknown,
     Reason::BeaconNodeSilent,
@@ -40,7 +41,8 @@ pub fn since_start(mut event: EngineEvent, started: Time, spec: &Spec) -> Engine
     event
 }
 
-/// Attributes anything that did not arrive in the first slot of new key shares to the key rotation, because all nodes have just restarted.
+/// Adjusts an event for a duty in `first_slot`, the first slot after a key rotation. If the duty was missed because something did not
+/// arrive, the reason becomes `Reason::Switch`, since all nodes have just restarted.
 pub fn at_switch(mut event: EngineEvent, first_slot: Option<Slot>) -> EngineEvent {
     let cause = |reason: Reason| {
         if UNSEEN.contains(&reason) || reason == Reason::StartedLate { Reason::Switch } else { reason }

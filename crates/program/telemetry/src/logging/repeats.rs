@@ -24,18 +24,18 @@ const MAX_LINES: usize = 1_024;
 /// Log fields whose numeric values make a line distinct. Numbers in other fields are ignored when detecting repeats.
 const IDENTIFYING_FIELDS: [&str; 2] = ["index", "validator"];
 
-/// Log fields that identify which occurrence of a recurring duty a line is about. One cause can fail many duties, so these fields make a
-/// line distinct only if it is about a block.
+/// Log fields that identify which occurrence of a recurring duty a line is about. They are ignored when detecting repeats, because one
+/// cause can fail many duties. The exception is lines about a block, so that each block is logged.
 const OCCASIONS: [&str; 4] = ["duty", "slot", "epoch", "key"];
 
-/// The log topic in which a line with a `slot` field is about that slot's block.
+/// The `topic` of the duty tracker's log lines. If such a line has a `slot` field, it counts as being about that slot's block.
 const TRACKER: &str = "tracker";
 
 /// The start of the ephemeral port range. These ports differ for each connection, so they do not make a line distinct.
 const CALLERS_PORTS: u16 = 32_768;
 
-/// A log filter that drops repeated warnings and errors. An INFO line resets the suppression in its topic, since the problem may be over.
-/// Lines about duties stay suppressed.
+/// A log filter that drops repeated warnings and errors. An INFO line resets the suppression for lines with the same `topic` field, since
+/// the problem may be over. That reset does not apply to warnings and errors about a specific duty.
 #[derive(Debug, Default)]
 pub(super) struct Repeats(Mutex<HashMap<(Identifier, String), Written>>);
 
@@ -103,7 +103,7 @@ impl<S: Subscriber> Filter<S> for Repeats {
 #[derive(Default)]
 struct Words {
     text: String,
-    /// The values of the [`OCCASIONS`].
+    /// The values of the [`OCCASIONS`] fields, such as `duty` and `slot`, which identify the duty that the line is about.
     occasion: String,
     is_of_a_block: bool,
 }

@@ -13,8 +13,8 @@ use qbft::{PeerIndex, Round};
 
 use super::{OfDuty, OfPeer, delay_s, of, short_histogram};
 
-/// The `protocol` label of the consensus metrics. Both protocols run this algorithm with the same timer, so a series continues when the
-/// cluster changes its protocol.
+/// The `protocol` label of the consensus metrics. Charon's protocol and Phalanx's fast protocol both run QBFT with the same timer, so they
+/// share this label. A time series then continues when the cluster changes its protocol.
 const PROTOCOL: &str = "/charon/consensus/qbft/2.0.0";
 const TIMER: &str = "eager_dlinear";
 
@@ -68,7 +68,8 @@ pub(super) struct ConsensusMetrics {
     is_fast: Gauge,
     is_old: Family<OfNode, Gauge>,
     needs_full_blocks: Family<OfNode, Gauge>,
-    /// The number of rounds in the latest decision, or 1 if its later rounds took no extra time. This gauge is not registered.
+    /// The number of rounds in the latest decision. It is 1 if the fast protocol decided before the first round's timeout, even in a later
+    /// round. Only the health checks use this gauge, so it is not exported to Prometheus.
     costly_rounds: Family<OfDuty, Gauge>,
 }
 

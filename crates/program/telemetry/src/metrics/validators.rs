@@ -41,7 +41,7 @@ enum Shown {
     Status,
 }
 
-/// One gauge for each validator.
+/// A metric with one gauge per validator. `Shown` selects whether it reports the balance or the status.
 #[derive(Debug)]
 struct Gauges(Shown, ValidatorSeries);
 

@@ -7,8 +7,8 @@ use slashing::{AttestationEpochs, Behind, PreviousSignatures, Watermark};
 use super::Trust;
 
 impl Trust {
-    /// Whether a peer claims an unconfirmed source epoch for the validator. A source epoch is confirmed if the ledger holds a source that
-    /// is at least as high. It is also confirmed if f + 1 peers claim a source that is at least as high.
+    /// Whether any peer reports that this node signed an attestation for the validator with an unconfirmed source epoch. A source epoch is
+    /// confirmed if the ledger holds one that is at least as high, or if f + 1 peers report one that is at least as high.
     pub(super) fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
@@ -34,8 +34,9 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest claim that can be believed. Up to `limit`, the claim of a single peer is enough. A value above `limit` needs the
-    /// claims of f + 1 peers.
+    /// Returns the highest epoch or slot that this node believes it has signed, given the peers' reports in `claimed`. `limit` is the
+    /// highest that an earlier process of this node could have signed. A single peer is believed up to `limit`. A higher value needs
+    /// reports from f + 1 peers.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let capped = highest.min(limit);

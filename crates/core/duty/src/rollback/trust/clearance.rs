@@ -1,4 +1,5 @@
-//! The limits that the rollback check puts on this node's signatures and on its peers' claims.
+//! Limits that apply during the rollback check, which detects an outdated slashing ledger. They bound what this node may sign, and the past
+//! signatures that peers can credibly report having seen from it.
 
 use eth::{Epoch, Slot};
 use slashing::{AttestationEpochs, PreviousSignatures, Signable, Watermark};
@@ -26,8 +27,11 @@ impl ChainTime {
 pub(crate) enum Clearance {
     /// The node must sign no attestation and no block.
     Nothing,
-    /// The ledger might have lost signatures up to the epoch and slot in the first field. The node may sign only for later epochs and
-    /// slots. It must also wait until the ledger's stored floor (second field) covers the lost signatures.
+    /// The node may sign only for epochs and slots after the `PreviousSignatures` bound, because the ledger may have lost signatures up to
+    /// that bound.
+    ///
+    /// The `Watermark` is the floor stored in the ledger, at or below which the ledger refuses to sign. Signing also waits until that floor
+    /// has reached the bound, since a restart would forget the bound.
     Above(PreviousSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
@@ -61,8 +65,9 @@ impl Clearance {
     }
 }
 
-/// Whether the stored floor is at or above every signature that the ledger may have lost. If `message` is an attestation, the target epochs
-/// are compared. If it is a block, the slots are compared.
+/// Whether the ledger would refuse to sign again at the epoch or slot of any signature that it may have lost. That is the case if
+/// `stored_floor`, its signing limit on disk, is at or above `lost_bound`. Compares target epochs if `message` is an attestation, and slots
+/// if it is a block.
 fn floor_covers_bound(stored_floor: Watermark, lost_bound: PreviousSignatures, message: Signable) -> bool {
     match message {
         Signable::Attestation { .. } => {

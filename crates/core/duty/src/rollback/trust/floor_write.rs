@@ -5,13 +5,13 @@ use qbft::Time;
 /// The state of the write that raises the ledger's floors. A floor is the limit at or below which the ledger refuses to sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FloorWrite {
-    /// No write is needed.
+    /// The floors stored in the ledger are up to date, so no write is needed.
     Done,
     /// A write is scheduled to start at this time.
     Due(Time),
     /// A write is in progress.
     UnderWay,
-    /// A write is in progress, but the required floors have risen since it started, so a second write must follow.
+    /// A write is in progress, but the floors to be stored have risen since it started, so a second write must follow.
     UnderWayAndDue,
 }
 

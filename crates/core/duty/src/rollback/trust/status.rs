@@ -12,7 +12,7 @@ pub enum TrustReason {
     Alone,
     /// The operator vouches for the ledger.
     Operator,
-    /// These peers reported the signatures that they have seen from this node.
+    /// The ledger is trusted because it has been checked against the highest signatures that these peers have seen from this node.
     Peers(Vec<PeerIndex>),
     /// Too few peers have replied, so the node has waited for two epochs. If the ledger has lost any signatures, they are now too old to
     /// affect a current duty.
@@ -22,8 +22,8 @@ pub enum TrustReason {
 /// The progress of the rollback check while the node does not yet trust its ledger, and when signing will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
-    /// How many peers have reported this node's signatures. A peer counts only if its link to this node began at least one epoch before the
-    /// rollback check.
+    /// How many peers have replied with the highest signatures that they have seen from this node. A peer counts only if its uninterrupted
+    /// contact with this node began at least one epoch before the rollback check.
     pub response_count: usize,
     /// How many peers must respond for the ledger to be trusted.
     pub needed: usize,
@@ -31,9 +31,10 @@ pub struct StartCheck {
     pub is_time_confirmed: bool,
     /// The first slot for which the node signs a block. This assumes the worst case: no more replies arrive from peers.
     pub blocks_from: Slot,
-    /// The first epoch in which the node signs attestations, provided that the chain has justified a recent enough source.
+    /// The first epoch in which the node may sign attestations. Until `all_from`, an attestation also needs a source epoch high enough that
+    /// it cannot surround one that the ledger may have lost.
     pub votes_from: Epoch,
-    /// The first epoch in which the rollback check lets every attestation pass. Between `votes_from` and this epoch, an attestation passes
-    /// only if its source is recent.
+    /// The first epoch in which the rollback check no longer restricts attestations. From `votes_from` until this epoch, it allows only
+    /// those whose source epoch is too high to surround an attestation that the ledger may have lost.
     pub all_from: Epoch,
 }

@@ -35,7 +35,8 @@ pub(crate) fn decode_value(bytes: &[u8]) -> Result<AttesterDatum, Reject> {
     Ok(AttesterDatum { data: AttestationData::from_ssz(data)?, duty: AttesterDuty::from_ssz(duty)? })
 }
 
-/// The attestation's byte offset when the header has a version, a validator index and an offset field.
+/// The offset at which the attestation starts in an encoded signed attestation, if the prefix includes the validator index. The prefix is
+/// then the fork number (8 bytes), the validator index (8) and this offset (4).
 const WITH_VALIDATOR: u32 = 20;
 /// The attestation's byte offset when the header has only a version and an offset field, because the sender does not know the validator
 /// index.
@@ -45,8 +46,9 @@ const FIXED: usize = 4 + DATA + 96;
 /// An empty SSZ bitlist, which consists of just the delimiter bit.
 const NO_ATTESTERS: [u8; 1] = [1];
 
-/// Encodes a signed attestation in the Electra format, with exactly one committee and an empty attester list. The header identifies the
-/// validator.
+/// Encodes a signed attestation in the Electra format, with exactly one committee and an empty attester list. The attestation itself
+/// therefore does not identify the validator. The validator index, if known, goes in a prefix before the attestation, after the fork
+/// number.
 pub(crate) fn encode_signed(
     spec: &Spec,
     data: &AttestationData,

@@ -42,10 +42,11 @@ struct JsonBlock<'a> {
     blinded: bool,
 }
 
-/// Encodes an unsigned block as a header with the fork and the block's form, followed by SSZ. The decoder also accepts JSON.
+/// Encodes an unsigned block as a header followed by SSZ. The header has the fork and the `BlockForm`, such as full or blinded. The decoder
+/// also accepts JSON.
 ///
-/// A Gloas block includes the payload that its proposer built, but not the blobs. Those are published by the node whose beacon node built
-/// them. If that node keeps the payload too, a summary of the payload envelope precedes the block.
+/// A Gloas block includes its locally built payload, but never the blobs. The node whose beacon node built the block publishes the blobs.
+/// That node may also hold back the payload, in which case a summary of the payload envelope precedes the block.
 pub(crate) fn encode_value(proposal: &Proposal) -> Vec<u8> {
     if !proposal.is_payload_held() {
         return [&plain_header(proposal)[..], proposal.without_blobs().to_ssz()].concat();
@@ -90,7 +91,8 @@ fn summary(bytes: &[u8]) -> Option<(EnvelopeSummary, &[u8])> {
     Some((EnvelopeSummary { root, fee_recipient, is_empty: *is_empty == 1 }, rest))
 }
 
-/// The prefix that marks a signature over a bare block root. Neither a block's fork header nor JSON can start with it.
+/// The prefix that marks an encoded block signature which has only the block's root instead of the whole block. It is unambiguous, because
+/// a whole block starts with its fork number or with JSON.
 const ROOT_MARK: &[u8] = b"root";
 
 /// Encodes a signature over a bare block root as `ROOT_MARK`, slot, root and signature. This encoding appears only in recordings of the

@@ -139,8 +139,8 @@ impl SyncClient {
         }
     }
 
-    /// Stores the peer's error. It means that the peer has aborted the ceremony or, before the first step, that it
-    /// takes part in another one.
+    /// Records an error that the peer sent in a sync response. Before the first ceremony step, an error means that the peer is in a
+    /// different ceremony. After that, an error means that the peer has aborted this ceremony.
     fn note_peer_error(&self, why: &str) {
         let has_begun = self.status.borrow().step > 0;
         self.peers.change(self.peer, |peer| {

@@ -38,7 +38,8 @@ enum LastResponse {
 }
 
 impl SyncServer {
-    /// Responds to the reports on one stream, until it ends or the peer opens a new one.
+    /// Responds to the sync reports on `stream`, in which the peer states its ceremony step. Returns when the stream ends or the peer opens
+    /// a new one.
     pub(crate) async fn serve(&self, from: PeerIndex, stream: &mut Stream) {
         let session = self.peers.new_session();
         if let Err(error) = self.respond_to_all(from, session, stream).await {

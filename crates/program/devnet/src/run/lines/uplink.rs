@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-/// The length of one turn on the uplink. A connection sends at most this much transmission time in one chunk.
+/// The length of one connection's turn on the shared uplink. A chunk holds at most as many bytes as the uplink can transmit in this time.
 const TURN: Duration = Duration::from_millis(2);
 /// The minimum and maximum chunk size per turn: from one packet to one full socket read.
 const TURN_BYTES: (u64, u64) = (1460, 64 << 10);

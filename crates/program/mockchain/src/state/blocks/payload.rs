@@ -53,7 +53,8 @@ impl ChainState {
         }
     }
 
-    /// Returns the only valid payload, apart from its fee recipient, that can extend the execution block `built_on` in `slot`.
+    /// Returns the execution payload that extends the execution block `built_on` in `slot`. Only the fee recipient can be chosen freely.
+    /// Every other field has exactly one valid value.
     pub(in crate::state) fn payload_on(
         &self,
         built_on: ExecutionBlock,

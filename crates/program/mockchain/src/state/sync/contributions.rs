@@ -96,7 +96,7 @@ impl ValidatorMessage for Contribution {
 }
 
 impl ChainState {
-    /// Checks all rules except signatures. Returns the signer of each position.
+    /// Validates a sync contribution, except for its signatures. Returns the validator index for each participation bit that is set.
     fn check_contribution(&self, now_ns: i64, sent: &Contribution) -> Result<Vec<ValidatorIndex>, Rejection> {
         let (validator, subcommittee) = (sent.aggregator(), sent.subcommittee());
         self.check_now(now_ns, sent.slot())?;

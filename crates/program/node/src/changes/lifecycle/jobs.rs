@@ -17,8 +17,8 @@ use crate::keeper::request::Request;
 /// The delay before another attempt to seal a share bundle. It is long because decrypting the keystores can be slow.
 const SEAL_RETRY_DELAY: Duration = Duration::from_secs(300);
 
-/// How long to wait before repeating a job that writes to disk. In this time the node can reread its directory and see that the job is
-/// done.
+/// The minimum delay before a job that writes to disk may run again. It gives the node time to reread its directory and see that the job
+/// has succeeded, so that the job is not repeated needlessly.
 const WRITE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -105,7 +105,7 @@ impl Jobs {
     }
 }
 
-/// Executes one slow lifecycle action.
+/// Executes a slow step of a cluster change or restore, such as verifying the next cluster lock or deleting old key shares.
 async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), Failure> {
     match action {
         Action::Keys(KeyAction::CarryExits(exits)) => {

@@ -13,9 +13,10 @@ use tokio::task::block_in_place;
 use crate::changes::context::Context;
 use crate::keeper::request::Request;
 
-/// Makes the ledger reject all blocks and attestations after epoch `last`. The key shares can still sign exits, so the node keeps running.
+/// Sets `last` as the final epoch of the key shares, so that the slashing protection database rejects all later blocks and attestations.
+/// The shares can still sign exits, so the node keeps running.
 ///
-/// Logs a warning if the peers have proven that the shares expire after `last`, unless the ledger already had a last epoch.
+/// Logs a warning if `last` comes from the peers' proof that the shares expire, and the database had no final epoch before.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;

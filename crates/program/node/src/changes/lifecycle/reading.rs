@@ -55,8 +55,8 @@ impl Snapshot {
             || self.has_ledger_query_failed
     }
 
-    /// If the ledger query has failed, copies `disk.promised` from the `earlier` snapshot. That field is the last epoch in which the key
-    /// shares may sign.
+    /// Keeps the `earlier` snapshot's value of `disk.promised`, the last epoch in which the key shares may sign, if this snapshot failed to
+    /// read it from the slashing protection database.
     pub(super) fn with_last_epoch_fallback(mut self, earlier: &Snapshot) -> Snapshot {
         if self.has_ledger_query_failed {
             self.disk.promised = earlier.disk.promised;

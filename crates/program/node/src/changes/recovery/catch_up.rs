@@ -47,8 +47,9 @@ impl CatchUp {
         self.context.config.data.path(name)
     }
 
-    /// Returns true if this node would accept a share bundle with newer key shares. That requires a recovery secret, and no lock change in
-    /// progress (the next lock's directory must not exist).
+    /// Returns true if this node would accept a share bundle (an encrypted copy of its key shares) with newer shares. The node needs the
+    /// secret recovery key from a restored backup to decrypt one. Also, no lock change may be in progress, so the next lock's directory
+    /// must not exist.
     pub(super) fn wants_bundle(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }

@@ -21,13 +21,14 @@ pub(super) enum Request {
     /// Requests the receiver's `RecoveryState`, including any proofs that these cluster locks were replaced.
     #[serde(rename = "news")]
     State(Vec<Root>),
-    /// Carries proofs that cluster locks were replaced, for locks that the receiver listed in `RecoveryState::unsettled`. The response is
-    /// empty.
+    /// Carries proofs that cluster locks were replaced. It covers locks that the receiver still believes to be current, and so listed in
+    /// `RecoveryState::unsettled`. The response is empty.
     #[serde(rename = "ends")]
     Proofs(Evidence),
     /// Requests that the receiver store the sender's share bundle. The response is empty.
     Keep(Box<ShareBundle>),
-    /// Requests the sender's own share bundle for the cluster lock with this hash.
+    /// Requests the encrypted copy of the sender's key shares that the receiver stores on the sender's behalf. The hash identifies the
+    /// cluster lock that the shares belong to.
     #[serde(rename = "parcel")]
     ShareBundle(Root),
     /// Requests up to [`PART_BYTES`] of a lock file. A node responds only if it stores the requester's share bundle for that lock.
@@ -44,7 +45,7 @@ pub(super) struct RecoveryState {
     /// proof back. Always empty in release 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
-    /// The labels of the share bundles that the responding node stores for the requester.
+    /// The unencrypted headers of the share bundles (encrypted copies of key shares) that the responding node stores for the requester.
     #[serde(rename = "parcels")]
     pub(super) share_bundles: Vec<Label>,
     /// The locks for which the responding node accepts share bundles: its current lock and its next one.

@@ -36,12 +36,12 @@ pub(crate) struct ShareBundles {
     context: Arc<Context>,
     me: NodePublicKey,
     locks: Arc<Locks>,
-    /// Notifies subscribers whenever this node has sealed a new share bundle.
+    /// Notifies subscribers whenever this node has created a new share bundle, which is an encrypted copy of its key shares.
     pub(super) sealed: watch::Sender<()>,
     store: Mutex<ShareBundleStore>,
     /// When each share bundle was last written, keyed by its owner's node key and its lock hash.
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
-    /// Which of this node's share bundles each peer claims to store.
+    /// For each peer, the headers of this node's share bundles (encrypted copies of its key shares) that the peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
     /// True if a peer stores this node's share bundle. A restored node has lost its own copy, so only this flag shows that the bundle
     /// exists.
@@ -114,7 +114,7 @@ impl ShareBundles {
 
     /// Returns up to `PART_BYTES` of the lock file with this hash, starting at `offset`.
     ///
-    /// `node` gets the file only if we store its share bundle for that lock.
+    /// `node` gets the file only if we store its share bundle (an encrypted copy of its key shares) for that lock.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
         let has_bundle_of_lock = self.label(node, hash).is_some();
         if !has_bundle_of_lock {
@@ -136,11 +136,11 @@ impl ShareBundles {
         Some(part)
     }
 
-    /// Checks whether the peer stores one of our share bundles, and downloads the bundle to verify its signature. Does nothing if we
-    /// already know of one.
+    /// Checks whether the peer stores one of our share bundles (encrypted copies of our key shares), and downloads the bundle to verify its
+    /// signature. Does nothing if we already know of one.
     ///
-    /// An old bundle can be decrypted with the recovery key in a discarded backup, so the node must replace it. A restored node has lost
-    /// its own copy of the bundle, and can only learn of it from a peer.
+    /// The node needs to know of any existing bundle in order to replace it, because the recovery key in a discarded backup may still
+    /// decrypt it. A restored node has lost its own copy of the bundle, so it can only find out from a peer.
     pub(super) async fn detect_own_bundle(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let knows_of_own_bundle =
             self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -194,8 +194,8 @@ impl ShareBundles {
     /// Encrypts this node's key shares into a share bundle and stores it. This can be slow.
     ///
     /// `hash` identifies the cluster lock that the shares belong to: the current lock or the next one. `recipients` are the recovery keys
-    /// of this node's backups, normally only those that do not contain these shares. A node restored from one of those backups can decrypt
-    /// the bundle.
+    /// of this node's backups. A node restored from one of those backups can decrypt the bundle. Backups that already contain these shares
+    /// are normally left out.
     pub(crate) fn seal(
         &self,
         hash: Root,
@@ -232,7 +232,7 @@ impl ShareBundles {
         summary.position(&self.me)
     }
 
-    /// Has the keeper encrypt the current key shares into a share bundle, since only the keeper holds them.
+    /// Requests an encrypted copy of the current key shares (a share bundle) from the keeper, the only process that holds them.
     fn request_sealing(
         &self,
         recipients: &[String],

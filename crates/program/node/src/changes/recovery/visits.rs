@@ -32,11 +32,11 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 const PROOF_EXCHANGE_HOST_FAILED: &str = "Failed to exchange cluster lock updates with offline nodes";
 
 impl RecoveryProtocol {
-    /// Keeps visiting the disconnected peers. A *visit* is a short-lived extra connection over which the nodes exchange share bundles and
-    /// proofs that a cluster lock was replaced.
+    /// Keeps visiting the disconnected peers. A *visit* is a short-lived extra connection. The nodes use it to exchange encrypted copies of
+    /// their key shares, and proofs that a cluster lock was replaced.
     ///
     /// The backoff doubles after each round of visits, up to a limit. It is reset when all peers are connected, or when a peer announces
-    /// different key shares.
+    /// that it uses a different set of key shares than this node.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
         // A restored node may need newer key shares from a peer, so it retries sooner than other nodes.
@@ -78,7 +78,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Connects to the disconnected peers under the visitor identity, and runs a round of the recovery protocol with each reachable one.
+    /// Opens a temporary connection to each disconnected peer, and runs a round of the recovery protocol with each reachable one. The
+    /// connections use this node's second identity key, which is meant for reaching nodes that may run a different cluster lock.
     async fn visit_peers(&self, absent: &[PeerIndex]) {
         let mut visited = Vec::new();
         for peer in self.context.peers.iter().filter(|peer| absent.contains(&peer.index)) {
@@ -96,8 +97,8 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Connects to the nodes of removed operators, and sends each one the proofs that it is missing. Returns the nodes that need no further
-    /// visit because they responded and already had all our proofs.
+    /// Connects briefly to the nodes of removed operators, and sends each one any proofs of a cluster lock's replacement that it is
+    /// missing. Returns the nodes that need not be contacted again, because they responded and already had all our proofs.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         // Removed nodes have no position in the cluster, but the temporary network host for this visit needs an index for each node. That
@@ -124,8 +125,9 @@ impl RecoveryProtocol {
         informed.into_iter().flatten().collect()
     }
 
-    /// Starts a temporary network host for exchanging proofs that cluster locks were replaced. The host dials the `visited` nodes, and
-    /// identifies itself with this node's visitor key. Logs a warning and returns `None` if the host cannot start.
+    /// Starts a temporary network host that dials the `visited` nodes, to exchange proofs that a cluster lock was replaced by a newer one.
+    /// The host uses this node's second identity key, which is meant for reaching nodes that may run a different lock. Logs a warning and
+    /// returns `None` if the host cannot start.
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();

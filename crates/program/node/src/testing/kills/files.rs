@@ -1,4 +1,5 @@
-//! How each file gets a numbered change, and how a reader finds that number again.
+//! The write and read functions for each file in the kill test. A write embeds a sequence number in the file's content, and a read recovers
+//! the latest one.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
@@ -38,7 +39,7 @@ use crate::chain::tests::{chain_of, changed};
 use crate::fees::FeeState;
 use crate::{Config, testing};
 
-/// Makes the change with this number.
+/// A closure that writes one change to a file, and embeds the given sequence number in it.
 pub(super) type Change<'a> = Box<dyn FnMut(u8) + 'a>;
 
 static CLUSTER: LazyLock<NewCluster> = LazyLock::new(cluster);
@@ -78,7 +79,7 @@ fn small(number: impl TryInto<u8>) -> u8 {
     number.try_into().ok().expect("the number of a change")
 }
 
-/// For a file to which each change adds an item: how many changes it has without a gap.
+/// Returns the highest `n` for which `numbers` contains all of `1..=n`. Used for files in which each change adds one numbered item.
 fn without_gap(numbers: impl IntoIterator<Item = u64>) -> u8 {
     let numbers: Vec<u64> = numbers.into_iter().collect();
     small((1..).take_while(|number| numbers.contains(number)).count())
@@ -105,7 +106,7 @@ pub(super) fn read_ledger(scene: &Scene) -> u8 {
     vote.map_or(0, |vote| small(vote.target.0))
 }
 
-/// A peer sends a registration whose fee recipient repeats the number.
+/// Opens the fee state. Each change simulates a registration from a peer, in which every byte of the fee recipient is the change's number.
 pub(super) fn open_fees(scene: &Scene) -> Change<'_> {
     let membership = Membership::load(&scene.config.membership()).expect("the files are sound");
     let registrations = Registrations::trusted(Vec::new());
@@ -166,7 +167,7 @@ pub(super) fn read_builders(scene: &Scene) -> u8 {
     small(store::builders::read(&scene.data).timestamp)
 }
 
-/// Each change adds a validator whose key begins with the number.
+/// Returns a writer for the exit record. Each change adds a validator whose public key bytes are the change's number.
 pub(super) fn open_exit_record(scene: &Scene) -> Change<'_> {
     Box::new(|number| {
         let key = GroupKey(eth::PublicKeyBytes([number; 48]));
@@ -184,7 +185,8 @@ fn pool(scene: &Scene) -> StoredPool {
     StoredPool::open(&scene.data, Arc::new(lock().clone()), node_key().clone(), unix_now()).expect("it opens")
 }
 
-/// A peer suggests a list of builders whose timestamp is the number.
+/// Opens the pool of suggested cluster changes. Each change stores a peer's suggestion of a builder list, with the change's number as the
+/// list's timestamp.
 pub(super) fn open_pool(scene: &Scene) -> Change<'_> {
     let mut stored = pool(scene);
     Box::new(move |number| {
@@ -217,7 +219,7 @@ pub(super) fn read_proofs(scene: &Scene) -> u8 {
     without_gap(proofs.void_changes().iter().map(|id| id.0.0[0].into()))
 }
 
-/// Each share bundle replaces the previous one, and has the change's number as its content.
+/// Opens the share bundle store. Each change replaces the stored bundle with one whose content is the change's number.
 pub(super) fn open_bundles(scene: &Scene) -> Change<'_> {
     let mut store = ShareBundleStore::open(&scene.data);
     Box::new(move |number| {
@@ -327,7 +329,7 @@ fn codec() -> Codec {
     Codec::new(CLUSTER.nodes.iter().map(|node| node.key.public_key()).collect(), Arc::new(spec()))
 }
 
-/// Each selection proof is of the validator whose index is the number.
+/// Opens the selection proof store. Each change stores a proof whose validator index is the change's number.
 pub(super) fn open_selections(scene: &Scene) -> Change<'_> {
     let codec = codec();
     let (store, _) = SelectionStore::open(&scene.data, &codec, Epoch(0));

@@ -25,13 +25,15 @@ use crate::joining::{
 /// Capacity of the queue of rejected connections. An overflow is harmless, because a rejected peer reconnects.
 const REFUSED: usize = 64;
 
-/// How long the node keeps responding when its operator cannot be prompted, so that the others also get the verification code.
+/// How long the creator's node keeps responding to the invitees when its own operator cannot be prompted to confirm. This lets the invitees
+/// get the verification code too.
 const UNDECIDED: Duration = Duration::from_secs(10);
 
 /// How long to wait for the last response to be sent before shutting down the host.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The time within which every running node sends a request or connects at least once.
+/// The time within which every running invitee contacts the creator's node at least once, with a request or a new connection. After an
+/// abort, the creator waits this long to hear from all of them.
 const ROUND: Duration = Duration::from_secs(2);
 
 /// How long a node behind a router waits for its first request before it shows connectivity advice to the operator.
@@ -79,7 +81,7 @@ impl Creator {
 
 /// The creator's decision about a node that wants to join.
 enum Admission {
-    /// The node is a member.
+    /// The node is accepted as a member of the new cluster.
     Member,
     /// The node presented an invitation that another node has already used.
     Stranger,
@@ -91,8 +93,8 @@ enum Admission {
 enum Next {
     /// All operators have confirmed, so the ceremony starts.
     Ceremony,
-    /// Setup was aborted, but these operators are already waiting in the ceremony. The ceremony host that notifies them needs the same
-    /// port.
+    /// Setup was aborted, but these operators are already waiting in the ceremony. Notifying them needs a ceremony host, which listens on
+    /// the same port as the host for join requests.
     CallOff(BTreeSet<PeerIndex>),
 }
 
@@ -103,11 +105,13 @@ struct Gathering<'a> {
     me: Member,
     connection: &'a Connection,
     later_mapping: Option<watch::Receiver<net::Mapping>>,
-    /// The operators that have confirmed. This shows when their nodes connect for the ceremony, using their own keys.
+    /// The operators that have confirmed the cluster configuration. The creator detects a confirmation when the operator's node connects
+    /// for the ceremony with its own identity key.
     confirmed: BTreeSet<PeerIndex>,
     /// Receives this operator's decision while the confirmation prompt is open.
     deciding: Option<oneshot::Receiver<bool>>,
-    /// The operators that were last shown as missing or unconfirmed.
+    /// The operators last shown to the user as being waited for. The flag is true if they had yet to confirm, and false if they had yet to
+    /// join.
     shown: Option<(bool, Vec<PeerIndex>)>,
     /// The operators that were sent the final state: either the full node list, or the reason why setup was aborted.
     informed: BTreeSet<PeerIndex>,
@@ -116,7 +120,8 @@ struct Gathering<'a> {
     called_off: BTreeSet<PeerIndex>,
     /// The deadline for all operators to confirm. Set once all have joined.
     confirmed_by: Option<Instant>,
-    /// Set if this operator cannot be prompted. Holds the error to return once all others are informed, and the deadline for returning it.
+    /// Set if this operator cannot be prompted to confirm. Holds the error to return, and a deadline. The error is returned once the other
+    /// operators have received the full node list, or at the deadline.
     undecided: Option<(Error, Instant)>,
     /// When the node stops trying to notify the others that setup was aborted.
     farewell_ends: Option<Instant>,
@@ -218,7 +223,8 @@ impl Gathering<'_> {
         }
     }
 
-    /// Prompts this operator once all have joined. Returns the next step when all have confirmed, or an error after a deadline.
+    /// Advances the setup. Once all operators have joined, prompts this operator to confirm the cluster configuration. Returns the next
+    /// step when all have confirmed, or an error if a deadline passes.
     fn advance(&mut self, operator: &mut dyn Operator) -> Result<Option<Next>, Error> {
         let unconfirmed: Vec<PeerIndex> =
             self.members().filter(|member| !self.confirmed.contains(member)).collect();

@@ -106,7 +106,7 @@ impl Inviter {
         }
     }
 
-    /// The addresses and the relays for a new invitation.
+    /// Returns this node's addresses, and the relays through which it can be reached, to put into a new invitation.
     async fn places(
         &self,
         pending: &PendingInvitation,
@@ -188,8 +188,8 @@ impl Inviter {
         Ok(())
     }
 
-    /// Adds the node's addresses to a new invitation, or deletes an invitation that has ended. Returns the invitation if it can be served
-    /// now.
+    /// Completes a new invitation with this node's addresses and relays, or deletes the stored invitation if it has ended. Returns the
+    /// invitation if the node can accept join requests for it.
     fn complete(
         &self,
         stored: &mut StoredPool,
@@ -240,8 +240,9 @@ impl Inviter {
     }
 }
 
-/// Returns true if the invitation should still be served. A used one is served while its suggestion is live, and also until it expires, so
-/// that the joining operator can learn why the suggestion ended.
+/// Returns true if the node should still respond to requests that use this invitation. That holds until the invitation expires, even after
+/// its suggestion has ended, so that the joining operator can learn why. After expiry, it holds only while the suggestion is open, agreed
+/// or done.
 fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
     let is_alive =
         |entry: &Entry| matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);

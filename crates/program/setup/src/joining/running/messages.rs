@@ -53,7 +53,8 @@ pub(super) struct JoinResponse {
     pub(super) peers: Vec<(u8, String)>,
     /// The reason why the requesting node cannot join, if it was rejected.
     pub(super) refused: Option<String>,
-    /// Whether there is a [`Document::ExitRecord`].
+    /// Whether the responding node has a record of who has received exit signatures. If so, the joining node can request it as
+    /// [`Document::ExitRecord`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_exit_record: bool,
 }

@@ -35,7 +35,8 @@ const SILENCE: Duration = Duration::from_secs(5);
 /// Maximum size of a fetched document. It equals the size limit of a cluster lock.
 const DOCUMENT_BYTES: usize = 256 << 20;
 
-/// The state of an operator who is joining a running cluster. Everything that it has committed to is saved on disk.
+/// The state of an operator who is joining a running cluster. The invitation and the operator's progress are saved on disk, so they survive
+/// a restart.
 pub struct Newcomer {
     directory: PathBuf,
     key: NodeKey,
@@ -308,7 +309,8 @@ impl Admission {
         })
     }
 
-    /// Discards the state of a change that has ended, and returns the error to show to this operator.
+    /// Handles the case that the suggestion to add this operator has ended without success. Discards the saved state, and returns an error
+    /// that shows `why` to the operator.
     pub fn end(&self, why: &str) -> Error {
         self.newcomer.end(why)
     }

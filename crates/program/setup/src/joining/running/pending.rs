@@ -1,4 +1,5 @@
-//! The invitation file of a running node. `phalanx suggest` creates it, and the node adds its addresses and serves it.
+//! The file that stores an invitation to join a running cluster. `phalanx suggest` creates the file. The running node then adds its own
+//! network addresses, and handles the join requests that use the invitation.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -38,7 +39,8 @@ pub struct PendingInvitation {
 }
 
 impl PendingInvitation {
-    /// An invitation with a new secret, for a suggestion that will wait for `lifetime`.
+    /// Creates an invitation with a new secret. `validity` is the time until the invitation expires. `lifetime` is how long the resulting
+    /// suggestion will wait for the operators' approvals.
     pub fn new(replaces: Option<u8>, validity: Duration, lifetime: Duration) -> PendingInvitation {
         let mut secret = Secret::default();
         saved::fill(&mut secret);

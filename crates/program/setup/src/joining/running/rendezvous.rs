@@ -29,13 +29,15 @@ const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Minimum time before a peer may replace its guest. The previous guest keeps its slot for a moment, and slots are scarce.
+/// The minimum time before a peer may replace its guest, the joining node that this node relays for it. The previous guest stays admitted
+/// for a moment, and only a few guests can be admitted at once.
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 
 /// Maximum number of peers that an invitation lists as relays. Each makes the invitation longer.
 const MAX_RENDEZVOUS_POINTS: usize = 2;
 
-/// The configuration of a host in a subprotocol of the running node.
+/// Returns the configuration for a host that listens on no port of its own. It runs as the side channel (subprotocol) `name` over the
+/// running node's connections.
 pub(super) fn in_subprotocol(
     carrier: &Carrier,
     key: &NodeKey,
@@ -57,7 +59,8 @@ pub(super) fn in_subprotocol(
     }
 }
 
-/// A node's end of the guest subprotocol. It admits its peers' guests, and requests that peers admit its own.
+/// Lets a joining node (a guest) reach the node that invited it, with a cluster peer as the relay. This node admits the guests that its
+/// peers have invited, and requests that peers admit the guest that it has invited.
 pub(super) struct Rendezvous {
     host: Host,
     carrier: Carrier,
@@ -65,7 +68,7 @@ pub(super) struct Rendezvous {
     operators: Vec<(PeerIndex, NodePublicKey)>,
 }
 
-/// A joining node that one peer has invited. It may connect while its subprotocol is open.
+/// A joining node that one of this node's peers has invited. It may connect to this node for as long as the `_subprotocol` host exists.
 struct Guest {
     key: NodePublicKey,
     _subprotocol: Host,
@@ -85,7 +88,8 @@ impl Rendezvous {
         Ok((Rendezvous { host, carrier: carrier.clone(), key: key.clone(), operators }, queries))
     }
 
-    /// Serves admission requests, and admits at most one guest per peer.
+    /// Handles the peers' requests to let a joining node (a guest) connect to this node and use it as a relay. Each peer may have at most
+    /// one guest at a time.
     pub(super) async fn serve(&self, mut queries: mpsc::Receiver<Query>) -> Infallible {
         let mut guests = BTreeMap::<PeerIndex, Guest>::new();
         loop {
@@ -126,8 +130,8 @@ impl Rendezvous {
         Some(())
     }
 
-    /// Returns the peers that agree to admit the guest, as relays for its invitation. Private addresses are only included if the guest has
-    /// no other route.
+    /// Requests that peers act as relays for `guest`, the key of an invited node. Returns the addresses of those that agree, to be listed
+    /// in the invitation. Private addresses are included only if `takes_private` is set, which means that the guest has no other route.
     pub(super) async fn find(
         &self,
         guest: &NodePublicKey,
