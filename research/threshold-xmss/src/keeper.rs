@@ -10,7 +10,7 @@ use self::session::{Phase, Received, Session};
 pub use self::step::{Input, Output};
 use crate::channel::{Envelope, Subject};
 use crate::error::Error;
-use crate::ledger::{Age, Ledger, Refusal};
+use crate::ledger::{Age, Ledger, Rejection};
 use crate::root::TreeRoot;
 use crate::scheme::Leaf;
 use crate::secrets::Secrets;
@@ -85,13 +85,13 @@ impl Keeper {
             Tree::Bottom(number) if root.hasher == self.ledger.hasher => {
                 self.request(age, Leaf::top(number.into()), root.bytes().to_vec(), out);
             }
-            _ => out.push(Output::Refused(Refusal::Malformed)),
+            _ => out.push(Output::Refused(Rejection::Malformed)),
         }
     }
 
     fn request(&mut self, age: Age, leaf: Leaf, message: Vec<u8>, out: &mut Vec<Output>) {
-        if let Err(refusal) = self.ledger.bind(leaf, &message, age) {
-            out.push(Output::Refused(refusal));
+        if let Err(rejection) = self.ledger.bind(leaf, &message, age) {
+            out.push(Output::Refused(rejection));
             return;
         }
         // The ledger has accepted the message, so a session of this leaf is about the same message.

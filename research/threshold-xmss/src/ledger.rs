@@ -39,7 +39,7 @@ impl Age {
 
 /// The rule by which a keeper does not vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum Rejection {
     /// The request does not fit the key or its table.
     #[error("the key has no such leaf, or the message has the wrong length")]
     Malformed,
@@ -170,35 +170,35 @@ impl Ledger {
     }
 
     /// Binds the leaf to the message. Binding a leaf to the same message again is allowed.
-    pub(crate) fn bind(&mut self, leaf: Leaf, message: &[u8], age: Age) -> Result<(), Refusal> {
+    pub(crate) fn bind(&mut self, leaf: Leaf, message: &[u8], age: Age) -> Result<(), Rejection> {
         let scheme = *self.hasher.scheme();
         let kind = Kind::of(&scheme, leaf);
         if !scheme.contains(leaf) || message.len() != self.hasher.signed_bytes(leaf) {
-            return Err(Refusal::Malformed);
+            return Err(Rejection::Malformed);
         }
-        let inherited_floors = self.inherited_floors().ok_or(Refusal::AwaitsReports)?;
+        let inherited_floors = self.inherited_floors().ok_or(Rejection::AwaitsReports)?;
         // The ceiling holds for bottom leaves too. The floor would pass a binding in the last tree, and with it the whole key.
         if u64::from(leaf.index) >= kind.ceiling(&scheme, age) {
             return Err(match kind {
-                Kind::FirstTree => Refusal::Malformed,
-                Kind::Top | Kind::Duty => Refusal::TreeNotAllowed,
+                Kind::FirstTree => Rejection::Malformed,
+                Kind::Top | Kind::Duty => Rejection::TreeNotAllowed,
             });
         }
         self.pass_old_bindings(age);
         if u64::from(leaf.index) < self.floors.get(kind).max(inherited_floors.get(kind)) {
-            return Err(Refusal::BelowFloor);
+            return Err(Rejection::BelowFloor);
         }
         if let Some(binding) = self.bindings.get(&leaf) {
             if binding.message != message {
-                return Err(Refusal::Bound);
+                return Err(Rejection::Bound);
             }
             return Ok(());
         }
         if self.successor.is_some() {
-            return Err(Refusal::Retired);
+            return Err(Rejection::Retired);
         }
         if self.bindings.len() >= MAX_BINDINGS {
-            return Err(Refusal::TooManyBindings);
+            return Err(Rejection::TooManyBindings);
         }
         self.bindings.insert(leaf, Binding { message: message.to_vec(), epoch: age.epochs });
         Ok(())

@@ -48,7 +48,7 @@ pub use error::Error;
 pub use handover::{HandoverKeys, Successor};
 pub use joint::{Joint, Progress};
 pub use keeper::{Input, Keeper, Output};
-pub use ledger::{Age, Ledger, Refusal};
+pub use ledger::{Age, Ledger, Rejection};
 pub use operators::{MAX_OPERATORS, MIN_OPERATORS, OperatorSet};
 pub use remask::Remask;
 pub use root::{RootBuilder, TreeRoot};

@@ -4,7 +4,7 @@ use crate::channel::Envelope;
 use crate::combine::Opened;
 use crate::error::Error;
 use crate::handover::HandoverKeys;
-use crate::ledger::{Ledger, Refusal};
+use crate::ledger::{Ledger, Rejection};
 use crate::root::TreeRoot;
 use crate::scheme::Leaf;
 
@@ -46,7 +46,7 @@ pub enum Output {
     /// The masks of a signature are known.
     Opened(Opened),
     /// The keeper does not vote.
-    Refused(Refusal),
+    Refused(Rejection),
     /// An operator has sent a wrong term. The keeper knows that, but cannot prove it to others.
     Liar {
         /// The operator's index.

@@ -2,7 +2,7 @@
 
 use super::fixture::{Fixture, SMALL};
 use super::keepers::{Keepers, new_keeper, reseal, step};
-use crate::{Envelope, Error, Input, Leaf, OperatorSet, Output, Refusal, Subject, Tree};
+use crate::{Envelope, Error, Input, Leaf, OperatorSet, Output, Rejection, Subject, Tree};
 
 /// The vote of `sender` for operator 0, at leaf 0.
 fn vote(fixture: &Fixture, sender: usize) -> Envelope {
@@ -103,10 +103,13 @@ fn a_top_leaf_signs_only_one_root_of_its_own_tree() {
     let certify =
         |fixture: &Fixture, tree, leaves| Input::Certify(fixture.root(tree, &fixture.deal(tree, leaves)));
     let mut keeper = new_keeper(&fixture.secrets[0], &fixture.hasher);
-    assert_eq!(step(&mut keeper, certify(&other, Tree::Bottom(1), 2)), [Output::Refused(Refusal::Malformed)]);
-    assert_eq!(step(&mut keeper, certify(&fixture, Tree::Top, 2)), [Output::Refused(Refusal::Malformed)]);
+    assert_eq!(
+        step(&mut keeper, certify(&other, Tree::Bottom(1), 2)),
+        [Output::Refused(Rejection::Malformed)]
+    );
+    assert_eq!(step(&mut keeper, certify(&fixture, Tree::Top, 2)), [Output::Refused(Rejection::Malformed)]);
     assert!(matches!(step(&mut keeper, certify(&fixture, Tree::Bottom(1), 2))[0], Output::Write { .. }));
-    assert_eq!(step(&mut keeper, certify(&fixture, Tree::Bottom(1), 3)), [Output::Refused(Refusal::Bound)]);
+    assert_eq!(step(&mut keeper, certify(&fixture, Tree::Bottom(1), 3)), [Output::Refused(Rejection::Bound)]);
 }
 
 #[test]

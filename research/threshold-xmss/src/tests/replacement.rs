@@ -8,7 +8,8 @@ use super::fixture::{BOTH_SCHEMES, Fixture, HIGHEST_FLOORS, SMALL, VALIDATOR, en
 use super::keepers::{Keepers, new_keeper, sent, step};
 use super::liar::lie;
 use crate::{
-    Age, Envelope, Error, Input, Keeper, Leaf, OperatorSet, Output, Refusal, Remask, Subject, Successor, Tree,
+    Age, Envelope, Error, Input, Keeper, Leaf, OperatorSet, Output, Rejection, Remask, Subject, Successor,
+    Tree,
 };
 
 /// A leaf of each kind with a request for it: in the top tree, in tree 0, and for a duty.
@@ -26,10 +27,10 @@ fn assert_each_kind_signs(keepers: &mut Keepers, offset: u16) {
     }
 }
 
-fn assert_each_kind_is_refused(keepers: &mut Keepers, offset: u16, refusal: Refusal) {
+fn assert_each_kind_is_refused(keepers: &mut Keepers, offset: u16, rejection: Rejection) {
     for (_, request) in requests(&keepers.fixture, offset) {
         for keeper in &mut keepers.keepers {
-            assert_eq!(step(keeper, request.clone()), [Output::Refused(refusal)]);
+            assert_eq!(step(keeper, request.clone()), [Output::Refused(rejection)]);
         }
     }
 }
@@ -136,7 +137,7 @@ fn a_late_report_outvotes_an_inflated_one_even_after_a_further_replacement() {
         Some(inflate(&second, 0, report))
     });
     let mut successors = hand_over(&mut keepers, &third, &mut Some);
-    assert_each_kind_is_refused(&mut successors, 0, Refusal::BelowFloor);
+    assert_each_kind_is_refused(&mut successors, 0, Rejection::BelowFloor);
 
     for late_report in late_reports {
         let operator = late_report.recipient;
@@ -151,7 +152,7 @@ fn a_late_report_outvotes_an_inflated_one_even_after_a_further_replacement() {
 #[test]
 fn a_key_that_is_made_after_a_replacement_signs() {
     let mut fixture = Fixture::new(SMALL, 4, 1).next(3, 2);
-    assert_each_kind_is_refused(&mut Keepers::new(&fixture), 0, Refusal::AwaitsReports);
+    assert_each_kind_is_refused(&mut Keepers::new(&fixture), 0, Rejection::AwaitsReports);
     fixture.hasher = fixture.secrets[0].generation().new_key(SMALL, VALIDATOR).expect("a valid table");
     assert_each_kind_signs(&mut Keepers::new(&fixture), 0);
 }
@@ -169,7 +170,7 @@ fn a_silent_leaver_and_a_second_fault_hold_up_four_operators_until_one_returns()
     assert!(!carry_over(&first, &second, &first.deal(Tree::Top, 1), &mut two_faults).contains_key(&1));
     let mut former = Keepers::new(&first);
     let mut keepers = hand_over(&mut former, &second, &mut two_faults);
-    assert_each_kind_is_refused(&mut keepers, 0, Refusal::AwaitsReports);
+    assert_each_kind_is_refused(&mut keepers, 0, Rejection::AwaitsReports);
 
     for report in sent(step(&mut former.keepers[0], second.retirement(0))) {
         keepers.give(report.recipient, Input::Receive(report));
@@ -224,7 +225,7 @@ fn no_keeper_votes_again_at_a_leaf_of_a_former_generation_even_for_the_same_mess
     for newcomer in [3, 2, 1] {
         let next = keepers.fixture.next(newcomer, 2);
         keepers = hand_over(&mut keepers, &next, &mut Some);
-        assert_each_kind_is_refused(&mut keepers, 1, Refusal::BelowFloor);
+        assert_each_kind_is_refused(&mut keepers, 1, Rejection::BelowFloor);
     }
 }
 
@@ -238,7 +239,7 @@ fn retired_keepers_finish_their_signatures_and_begin_no_other() {
     hand_over(&mut keepers, &first.next(3, 2), &mut Some);
     keepers.deliver_all();
     assert_eq!(keepers.opened(Leaf::bottom(0)).len(), 4);
-    assert_each_kind_is_refused(&mut keepers, 1, Refusal::Retired);
+    assert_each_kind_is_refused(&mut keepers, 1, Rejection::Retired);
 }
 
 #[test]

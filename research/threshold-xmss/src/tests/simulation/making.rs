@@ -15,7 +15,7 @@ use crate::{Envelope, Error, Joint, OperatorSet, StoredLeaf, Subject, Tree};
 const MAX_DELIVERIES: usize = 200_000;
 
 #[derive(Clone, Copy)]
-enum Trouble {
+enum Fault {
     /// A participant crashes when it reaches this round, so that all must start again.
     Crash {
         round: usize,
@@ -50,10 +50,10 @@ pub(super) fn run(operators: usize, seed: u64) {
     let candidates = OperatorSet::all(operators).subsets(3 * qbft::faults(operators) + 1);
     let participants = random.choice(candidates).expect("a set of participants");
     let liar = random.choice(participants.iter().collect::<Vec<_>>()).expect("a participant");
-    let troubles = [
-        Trouble::Crash { round: random.usize(..=72) },
-        Trouble::Lie { liar, round: random.usize(..=72) },
-        Trouble::None,
+    let faults = [
+        Fault::Crash { round: random.usize(..=72) },
+        Fault::Lie { liar, round: random.usize(..=72) },
+        Fault::None,
     ];
     let mut making = Making {
         name: format!("{operators} operators, seed {seed}"),
@@ -64,16 +64,16 @@ pub(super) fn run(operators: usize, seed: u64) {
         participants,
         tags: BTreeMap::new(),
     };
-    for trouble in troubles {
-        making.attempt(trouble);
+    for fault in faults {
+        making.attempt(fault);
     }
     for _ in 0..10 {
-        making.attempt(Trouble::AnyLie { liar });
+        making.attempt(Fault::AnyLie { liar });
     }
 }
 
 impl Making {
-    fn attempt(&mut self, trouble: Trouble) {
+    fn attempt(&mut self, fault: Fault) {
         let mut joints = BTreeMap::new();
         for operator in self.participants.iter() {
             let joint = Joint::start(
@@ -97,12 +97,12 @@ impl Making {
             if self.random.u8(..20) == 0 {
                 continue;
             }
-            match trouble {
-                Trouble::Crash { round } if round_of(&envelope) == round => return,
-                Trouble::Lie { liar, round } if envelope.sender == liar && round_of(&envelope) >= round => {
+            match fault {
+                Fault::Crash { round } if round_of(&envelope) == round => return,
+                Fault::Lie { liar, round } if envelope.sender == liar && round_of(&envelope) >= round => {
                     envelope = self.change_one_bit(envelope);
                 }
-                Trouble::AnyLie { liar } if envelope.sender == liar && self.random.bool() => {
+                Fault::AnyLie { liar } if envelope.sender == liar && self.random.bool() => {
                     envelope = lie(&mut self.random, &self.fixture, &envelope);
                 }
                 _ => {}
@@ -117,10 +117,10 @@ impl Making {
                     }
                 }
                 Err(Error::NotAuthentic) if envelope.sender != true_sender => {}
-                Err(error) => return self.assert_blames_the_liar(trouble, error),
+                Err(error) => return self.assert_blames_the_liar(fault, error),
             }
             if finished == self.participants {
-                assert!(matches!(trouble, Trouble::None), "{}: the trouble had no effect", self.name);
+                assert!(matches!(fault, Fault::None), "{}: the fault had no effect", self.name);
                 return;
             }
         }
@@ -144,13 +144,13 @@ impl Making {
         reseal(&self.fixture, &envelope, |content| content[bit / 8] ^= 1 << (bit % 8))
     }
 
-    fn assert_blames_the_liar(&self, trouble: Trouble, error: Error) {
-        let is_right = match (trouble, error) {
-            (Trouble::Lie { liar, round: first_lie }, Error::Mismatch { round, suspects }) => {
+    fn assert_blames_the_liar(&self, fault: Fault, error: Error) {
+        let is_right = match (fault, error) {
+            (Fault::Lie { liar, round: first_lie }, Error::Mismatch { round, suspects }) => {
                 suspects.contains(liar) && round == first_lie
             }
-            (Trouble::AnyLie { liar }, Error::Mismatch { suspects, .. }) => suspects.contains(liar),
-            (Trouble::AnyLie { liar }, Error::Malformed { sender }) => sender == liar,
+            (Fault::AnyLie { liar }, Error::Mismatch { suspects, .. }) => suspects.contains(liar),
+            (Fault::AnyLie { liar }, Error::Malformed { sender }) => sender == liar,
             _ => false,
         };
         assert!(is_right, "{}: {error}", self.name);
