@@ -23,7 +23,7 @@ read -ra signers <<<"${SIGNERS:-$default_signers}"
 phalanx=$(realpath "${PHALANX:-$e2e/../target/release/phalanx}")
 stand_in=$(realpath "${STAND_IN:-$(dirname "$phalanx")/stand_in}")
 for program in "$phalanx" "$stand_in"; do
-  [ -x "$program" ] || { echo "$program is missing: cargo build --release --bin phalanx --bin stand_in" >&2 && exit 2; }
+  [ -x "$program" ] || { echo "$program is missing: cargo build --release -p phalanx -p tools --bin phalanx --bin stand_in" >&2 && exit 2; }
 done
 python=$("$e2e/../.ci/specification")
 
