@@ -80,6 +80,7 @@ impl MessageReceiver {
     ) -> Result<(), PeerFault> {
         let budget = self.budgets.get(&from).ok_or(PeerFault::Overrun(class))?;
         let broken = |error| PeerFault::Frame { class, error };
+        let opened = Instant::now();
         let mut first_limit =
             if encoding == Encoding::Fast { Some(class.frame_limit(&self.limits)) } else { None };
         while let Some(first) = frame::first_byte(stream).await.map_err(broken)? {
@@ -88,7 +89,7 @@ impl MessageReceiver {
             let received =
                 self.read(from, class, deadline, frame::read_after(first, stream, limit, budget)).await?;
             if let Some(traffic) = &traffic {
-                traffic.message_arrived();
+                traffic.message_arrived(opened);
             }
 
             let is_large = received.bytes.len() > shared_stream::LARGEST;

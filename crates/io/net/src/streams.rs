@@ -30,7 +30,7 @@ use crate::limits::Limits;
 pub(crate) use handler::Handler;
 use subprotocols::{Opener, Subprotocols};
 use traffic::Traffic;
-pub(crate) use traffic::TrafficRecorder;
+pub(crate) use traffic::{Arrivals, TrafficRecorder};
 
 /// A stream that a peer opened, with the slot that counts it towards the peer's stream limit.
 pub(crate) struct Inbound {

@@ -32,6 +32,7 @@ use crate::metrics::{self, Metrics};
 use crate::peer_map::PeerMap;
 use crate::redial::Redial;
 use crate::relay::Queries;
+use crate::streams::Arrivals;
 use crate::subprotocol::{Opening, Request};
 use crate::unreachable::UnreachablePeers;
 
@@ -474,7 +475,7 @@ impl Driver {
         self.schedule_dials();
     }
 
-    fn pace_pings(&mut self, peer: PeerIndex, arrivals: &BTreeMap<ConnectionId, Instant>) {
+    fn pace_pings(&mut self, peer: PeerIndex, arrivals: &BTreeMap<ConnectionId, Arrivals>) {
         let (Some(id), Some(links)) = (self.members.id(peer), self.connections.get_mut(&peer)) else {
             return;
         };

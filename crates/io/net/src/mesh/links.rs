@@ -10,6 +10,7 @@ use super::pings::Pace;
 use super::sightings::Sighting;
 use crate::address::Transport;
 use crate::limits::Limits;
+use crate::streams::Arrivals;
 
 /// The route of a connection: direct or relayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +44,8 @@ pub(super) struct Link {
     pinging: Pinging,
     /// When the latest message arrived on one of the connection's shared streams.
     last_message: Option<Instant>,
+    /// When the peer opened the newest stream that has delivered a message on this connection.
+    newest_stream: Option<Instant>,
     pub(super) failed_pings: u32,
     /// The peer's address on this connection.
     pub(super) remote: Multiaddr,
@@ -79,6 +82,7 @@ impl Link {
             last_alive: Some(now),
             pinging: Pinging::Continuously,
             last_message: None,
+            newest_stream: None,
             failed_pings: 0,
             remote,
             is_dialled,
@@ -233,7 +237,7 @@ impl Links {
     /// by the time a dead connection's ping is overdue, a working spare connection has already responded and can take over.
     pub(super) fn pace_pings(
         &mut self,
-        arrivals: &BTreeMap<ConnectionId, Instant>,
+        arrivals: &BTreeMap<ConnectionId, Arrivals>,
         now: Instant,
         limits: &Limits,
     ) -> Vec<(ConnectionId, Pace)> {
@@ -282,13 +286,16 @@ impl Links {
     /// If the peer stops sending on the connection that this node uses and switches to another, the peer has found the first one broken in
     /// one direction. A proxy can hide such a failure from TCP. Earlier messages then prove nothing, so every connection except the peer's
     /// new one must be confirmed by pings again.
-    fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Instant>) {
-        let before = self.latest_receiver().filter(|link| link.is_used).map(|link| link.id);
+    fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Arrivals>) {
+        let before = self.current_receiver().filter(|link| link.is_used).map(|link| link.id);
         for link in &mut self.all {
-            link.last_message = arrivals.get(&link.id).copied().or(link.last_message);
+            if let Some(arrivals) = arrivals.get(&link.id) {
+                link.last_message = Some(arrivals.latest);
+                link.newest_stream = link.newest_stream.max(Some(arrivals.newest_stream));
+            }
         }
 
-        let after = self.latest_receiver().map(|link| link.id);
+        let after = self.current_receiver().map(|link| link.id);
         if before.is_none() || before == after {
             return;
         }
@@ -298,9 +305,10 @@ impl Links {
         }
     }
 
-    /// The connection on which the peer's latest message arrived.
-    fn latest_receiver(&self) -> Option<&Link> {
-        self.all.iter().filter(|link| link.last_message.is_some()).max_by_key(|link| link.last_message)
+    /// The connection on which the peer has opened its newest stream. The latest message would be misleading: when a connection that the peer
+    /// has left recovers, it delivers the messages that were stuck on it.
+    fn current_receiver(&self) -> Option<&Link> {
+        self.all.iter().filter(|link| link.newest_stream.is_some()).max_by_key(|link| link.newest_stream)
     }
 
     /// Returns the connections to close because they exceed the limit: those with overdue pings first, then relayed ones, then the oldest.
@@ -340,6 +348,14 @@ mod tests {
             self.wait(0, &[])
         }
 
+        /// Returns the arrival of a status on this connection. The peer opens a new stream whenever it changes the connection.
+        fn status_on(&self, number: usize) -> (ConnectionId, Arrivals) {
+            let link = &self.0.all[number];
+            let is_same = self.0.all.iter().all(|other| other.newest_stream <= link.newest_stream);
+            let newest_stream = link.newest_stream.filter(|_| is_same).unwrap_or(self.1);
+            (link.id, Arrivals { latest: self.1, newest_stream })
+        }
+
         /// Advances time while the `responding` connections respond to pings. Returns the chosen connection.
         fn wait(&mut self, seconds: u64, responding: &[usize]) -> (usize, Option<NewSession>) {
             self.1 += Duration::from_secs(seconds);
@@ -361,7 +377,7 @@ mod tests {
         let (mut pings, mut moved) = (vec![0; peer.0.all.len()], None);
         for tick in 1..=2 * seconds {
             peer.1 += Duration::from_millis(500);
-            let status = talking.filter(|_| tick % 2 == 0).map(|number| (peer.0.all[number].id, peer.1));
+            let status = talking.filter(|_| tick % 2 == 0).map(|number| peer.status_on(number));
             peer.0.pace_pings(&status.into_iter().collect(), peer.1, &Limits::default());
             if peer.0.choose(peer.1, &Limits::default()).is_some() {
                 moved = moved.or(Some(500 * tick));
@@ -426,6 +442,25 @@ mod tests {
         assert_eq!(run(&mut peer, 3, Some(0), &[1]).1, None);
         assert_eq!(run(&mut peer, 1, Some(1), &[1]).1, Some(1_000));
         assert_eq!(peer.wait(0, &[]), (1, None));
+    }
+
+    #[test]
+    fn delayed_messages_on_a_recovered_connection_do_not_start_a_session() {
+        for spare in [QUIC, TCP] {
+            let mut peer = connected([TCP, spare]);
+            let old_stream = peer.1;
+            run(&mut peer, 1, Some(1), &[0, 1]);
+            run(&mut peer, 10, Some(0), &[0, 1]);
+            let (in_use, _) = peer.wait(0, &[]);
+            assert_eq!(in_use, 0);
+
+            peer.1 += Duration::from_millis(500);
+            let delayed = (peer.0.all[1].id, Arrivals { latest: peer.1, newest_stream: old_stream });
+            peer.0.pace_pings(&[delayed].into(), peer.1, &Limits::default());
+
+            assert_eq!(peer.wait(0, &[]), (0, None), "{spare:?}");
+            assert_eq!(run(&mut peer, 5, Some(0), &[0, 1]).1, None, "{spare:?}");
+        }
     }
 
     #[test]

@@ -7,16 +7,25 @@ use libp2p::swarm::ConnectionId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The arrival time of the latest message on each connection, since the driver last polled.
+/// The messages that have arrived on one connection since the driver last polled.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Arrivals {
+    /// When the latest message arrived.
+    pub(crate) latest: Instant,
+    /// When the newest of the streams that carried these messages was opened.
+    pub(crate) newest_stream: Instant,
+}
+
+/// The arrivals on each connection since the driver last polled.
 #[derive(Clone, Default)]
-pub(crate) struct Traffic(Arc<Mutex<BTreeMap<ConnectionId, Instant>>>);
+pub(crate) struct Traffic(Arc<Mutex<BTreeMap<ConnectionId, Arrivals>>>);
 
 impl Traffic {
     pub(crate) fn on(&self, connection: ConnectionId) -> TrafficRecorder {
         TrafficRecorder { traffic: self.clone(), connection }
     }
 
-    pub(crate) fn take(&self) -> BTreeMap<ConnectionId, Instant> {
+    pub(crate) fn take(&self) -> BTreeMap<ConnectionId, Arrivals> {
         std::mem::take(&mut self.0.lock())
     }
 }
@@ -29,7 +38,11 @@ pub(crate) struct TrafficRecorder {
 }
 
 impl TrafficRecorder {
-    pub(crate) fn message_arrived(&self) {
-        self.traffic.0.lock().insert(self.connection, Instant::now());
+    pub(crate) fn message_arrived(&self, stream_opened: Instant) {
+        let mut traffic = self.traffic.0.lock();
+        let newest_stream = traffic
+            .get(&self.connection)
+            .map_or(stream_opened, |earlier| earlier.newest_stream.max(stream_opened));
+        traffic.insert(self.connection, Arrivals { latest: Instant::now(), newest_stream });
     }
 }
