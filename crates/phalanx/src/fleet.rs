@@ -224,7 +224,7 @@ pub(crate) fn require_name(name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the error message for a directory that has the same identity key as the member `other`.
+/// Returns the error message for a directory that has the same identity key as `other`, another node of the fleet.
 pub(crate) fn same_key(other: &str) -> String {
     format!(
         "this directory has the same private key as {other}, and running two nodes with one key puts the stake at risk. Move one of \

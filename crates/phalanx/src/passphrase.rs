@@ -26,7 +26,8 @@ const CREDENTIAL: &str = "validator-keys-password";
 /// variable, but ignore it because their IDs differ.
 const PIPE: &str = "_PHALANX_PASSPHRASE_PIPE";
 
-/// The maximum length of a cached passphrase. A terminal accepts no longer line, and any pipe can buffer this much without a reader.
+/// The maximum length of a cached passphrase. A terminal does not accept lines longer than this, and any pipe can buffer this much without
+/// a reader.
 const MAX_BYTES: usize = 4_096;
 
 /// A new passphrase with fewer characters gets a warning.
@@ -200,7 +201,8 @@ pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Reads the passphrase that `hand_on` passed before this process restarted itself. `variable` is the value of `PIPE`.
+/// Reads the passphrase from the pipe that this process left open for itself before restarting. `variable` has the form `pid:descriptor`,
+/// and comes from the environment variable that `PIPE` names.
 fn handed_on(variable: String) -> Option<Passphrase> {
     let descriptor: RawFd = variable.strip_prefix(&format!("{}:", std::process::id()))?.parse().ok()?;
     if descriptor <= 2 {

@@ -47,8 +47,8 @@ use crate::errors::{explain, wrong_usage};
 /// defaults.
 const DEFAULT_PREFIX: &str = "default-";
 
-/// `PHALANX_*` variables that are not settings. A restarting node sets the first for itself, and the second is a build variable that `.env`
-/// may pass on.
+/// The `PHALANX_*` environment variables that are not settings. A restarting node sets `PHALANX_JUDGED_LOCK` for itself.
+/// `PHALANX_GIT_COMMIT` is a build variable that may reach the node through a `.env` file.
 const NO_SETTINGS: [&str; 2] = ["PHALANX_JUDGED_LOCK", "PHALANX_GIT_COMMIT"];
 
 /// Where a setting comes from.
@@ -68,7 +68,8 @@ pub(crate) enum Origin {
 impl Origin {
     /// Returns the file's path if the setting comes from a file in the node's directory.
     ///
-    /// An invalid setting from such a file never fails a command, because earlier releases read these files only when told to.
+    /// An invalid setting in such a file is never fatal. Earlier releases did not read these files by default, so an error would break
+    /// commands that worked with those releases.
     fn node_file(&self) -> Option<&Path> {
         match self {
             Origin::NodeFile(path) | Origin::LastStart(path) => Some(path),
@@ -157,7 +158,8 @@ pub(crate) struct Settings {
     last_start: LastStart,
     /// The flags that release 0.7.0 remembered between starts, and that this start migrates into the node's `phalanx.toml`.
     unmigrated: BTreeSet<String>,
-    /// The config lines migrated from 0.7.0 that have been read, but not yet checked against the other settings.
+    /// The lines that the upgrade from 0.7.0 wrote into `phalanx.toml`, and that are not applied yet. Whether each one applies depends on
+    /// the other settings.
     deferred: Vec<Deferred>,
     /// The config lines migrated from 0.7.0 that no longer apply.
     outdated: Vec<Setting>,
@@ -228,7 +230,8 @@ impl Settings {
         names.chain(self.taken.iter().map(Setting::word)).chain(self.other_words.iter().cloned()).collect()
     }
 
-    /// Parses a command line for [`Settings::command`], as returned by `completed`, without reading any other source.
+    /// Parses `words` as the arguments of [`Settings::command`]. Reads no environment variables or config files, because `words` must
+    /// already contain all settings, as `completed` returns them.
     pub(crate) fn parse(&mut self, words: Vec<OsString>) -> anyhow::Result<Arguments> {
         let parser = self.parser(self.program.clone(), &self.command.split(' ').collect::<Vec<_>>());
         let matches = parser.try_get_matches_from(words).map_err(without_secrets)?;
@@ -252,8 +255,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Returns the clap parser for the completed command line. Its usage text omits the flags filled in from other sources, which would
-    /// otherwise look required.
+    /// Returns the clap parser for a command line into which the settings from environment variables and config files have been merged. Its
+    /// usage text omits those merged flags, which would otherwise look required.
     fn parser(&self, command: Command, below: &[&str]) -> Command {
         let command = command.mut_args(|flag| flag.env(None::<&str>));
         match below.split_first() {

@@ -91,7 +91,8 @@ pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Call this before `exec`. If this process survives SIGHUP, sets the signal to ignored, so that the new program survives SIGHUP too.
+/// Keeps this process immune to SIGHUP across `exec`, by setting the signal to ignored. Does nothing if the process is meant to end with
+/// its terminal. Call this before `exec`.
 pub(crate) fn hand_on() {
     if !ENDS_WITH_TERMINAL.load(Ordering::Relaxed) {
         node::process::ignore_hangups();

@@ -132,9 +132,10 @@ impl<'a> Combination<'a> {
         self.tasks.into_iter().map(|task| task.outcome(self.threshold)).collect()
     }
 
-    /// Combines the partial signatures without verifying them, and then verifies the results in one batch.
+    /// Combines each batch item's partial signatures without verifying them, and then verifies all results together.
     ///
-    /// Returns the tasks that need a search for invalid partial signatures. Tasks with too few partial signatures are not returned.
+    /// Returns the indices of the items (tasks) that must be searched for invalid partial signatures. Items with too few partial signatures
+    /// are not returned.
     fn combine_optimistically(&mut self) -> Vec<usize> {
         let all_tasks: Vec<usize> = (0..self.tasks.len()).collect();
         // No partial signature has been verified yet, so use the untested ones.

@@ -10,7 +10,7 @@ use crate::ShareIndex;
 use crate::native::Scalar;
 use crate::native::points::{Curve, SCALAR_BITS};
 
-/// The measured cost of one multiplication by 1/denominator, in point additions.
+/// The measured cost, in point additions, of dividing a point by the common denominator of the Lagrange weights.
 const DIVISION_COST: u32 = 200;
 
 /// The maximum number of share subsets to try when searching for the one that is fastest to interpolate. After that, the best subset so far
@@ -21,7 +21,7 @@ const MAX_SUBSETS: usize = 256;
 pub(crate) enum Lagrange {
     /// The weights as small integers over a common denominator: λᵢ = weightᵢ / denominator.
     Small { weights: Vec<i64>, denominator: i64 },
-    /// The weights λᵢ modulo the group order. Used when the weights would be too large as plain integers.
+    /// The weights λᵢ as scalars modulo the group order. Used when the weights are too large for the integers of `Small`.
     Wide { weights: Vec<Scalar> },
 }
 
@@ -115,8 +115,8 @@ impl Quorum {
     /// Picks the `threshold` shares that are cheapest to interpolate. The shares in `available` must be distinct. Returns `None` if there
     /// are too few shares.
     ///
-    /// The search stops as soon as a subset costs less than one division of a point. Searching further would take more time than it could
-    /// save.
+    /// The search stops at the first subset that costs less than `DIVISION_COST`, the cost of dividing a point by the weights' denominator.
+    /// Searching further would take more time than it could save.
     pub(crate) fn cheapest(threshold: usize, available: &[ShareIndex]) -> Option<Quorum> {
         let mut best: Option<(u32, Quorum)> = None;
         for shares in Subsets::new(threshold, available).take(MAX_SUBSETS) {
@@ -259,7 +259,7 @@ impl Digits {
         if value < 0 { Digits { plus: digits.minus, minus: digits.plus } } else { digits }
     }
 
-    /// Returns the number of non-zero digits.
+    /// Returns the number of non-zero digits in this signed binary representation of an integer.
     fn count(&self) -> u32 {
         (self.plus | self.minus).count_ones()
     }

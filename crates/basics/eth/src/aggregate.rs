@@ -54,8 +54,10 @@ of_preset! {
 root_in!(SignedAggregateAndProof);
 
 impl Attestation {
-    /// Creates an attestation for a single committee, by the members set in `aggregation_bits`. Cluster nodes also use this format, with
-    /// empty aggregation bits, to exchange one validator's attestation.
+    /// Creates an attestation for a single committee, by the members set in `aggregation_bits`.
+    ///
+    /// Cluster nodes also use this format to send each other a single validator's attestation. In that case they leave the aggregation bits
+    /// empty.
     ///
     /// # Errors
     /// [`DecodeError::OutOfRange`]: the committee's index or size exceeds the preset's limit.

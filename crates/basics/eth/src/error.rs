@@ -18,7 +18,8 @@ pub enum DecodeError {
     /// This release does not support the fork's containers.
     #[error(transparent)]
     UnsupportedFork(#[from] UnsupportedFork),
-    /// A block is marked as having a payload built by its proposer, but the payload metadata does not match the block's fork or bid.
+    /// A block that a cluster node has blinded is inconsistent. From Gloas on, such a block must be self-built and come with an
+    /// `EnvelopeSummary` of its payload. Before Gloas, it must have no summary.
     #[error("the block does not match its payload metadata")]
     NotOwnPayload,
     /// A value exceeds a size limit of the chain's preset.

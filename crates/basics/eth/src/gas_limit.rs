@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::Epoch;
 
-/// The range in which a scheduled gas limit is accepted, since the schedule comes from an untrusted beacon node. No network will go back
-/// below the 2021 limit, and none is near fifty times the 2026 limit.
+/// The accepted range for a gas limit in a beacon node's schedule, which is untrusted. No network will go back below 30 million, the gas
+/// limit of 2021. The upper bound is fifty times the gas limit of 2026, and no network is near it.
 pub const PLAUSIBLE_GAS_LIMITS: RangeInclusive<u64> = 30_000_000..=3_000_000_000;
 
 /// The maximum number of entries in a gas limit schedule.

@@ -70,11 +70,11 @@ pub struct ForkWithoutBlocks {
 pub struct DueTimes {
     /// `ATTESTATION_DUE_BPS`.
     pub attestation_bps: u64,
-    /// `AGGREGATE_DUE_BPS`.
+    /// When aggregate attestations are due, in basis points of the slot (`AGGREGATE_DUE_BPS`).
     pub aggregate_bps: u64,
-    /// `SYNC_MESSAGE_DUE_BPS`.
+    /// When sync committee messages are due, in basis points of the slot (`SYNC_MESSAGE_DUE_BPS`).
     pub sync_message_bps: u64,
-    /// `CONTRIBUTION_DUE_BPS`.
+    /// When sync committee contributions are due, in basis points of the slot (`CONTRIBUTION_DUE_BPS`).
     pub contribution_bps: u64,
 }
 

@@ -3,8 +3,8 @@
 use crate::quorum::{faults, quorum};
 use crate::{PeerIndex, Round, Time, Timer};
 
-/// A lower bound on the number of normal rounds between two timeouts of the slow timer, which is used on slow networks. With a three-second
-/// round trip, that leaves time for a failed first round and one more.
+/// The minimum period of the slow timer, in normal round lengths. On slow networks, that timer times out only once per period instead of
+/// after every round. With a three-second round trip, a period leaves time for a failed first round and one more.
 const LEAST_SLOW_ROUNDS: u64 = 12;
 
 /// The configuration of one consensus instance.
@@ -20,9 +20,9 @@ pub struct Config {
     pub role: Role,
     /// Whether to stop a leader from getting two turns in a row, with which it could stall the instance forever.
     ///
-    /// A proposal doubles its round's timer, so the following rounds expire unused, and the next live round may have the same leader. If
-    /// this is set, the doubled round then ends one round length early. Nodes need not agree on this setting, because f + 1 nodes that
-    /// leave a round pull the others along.
+    /// A proposal in round r extends that round to the deadline of round 2r. The next round with any time left is then 2r + 1, which may
+    /// have the same leader. If so, this setting ends round r one round length early, so that another leader gets a turn. Nodes need not
+    /// agree on the setting, because f + 1 nodes that leave a round pull the others along.
     pub shortens_repeated_turns: bool,
 }
 
@@ -75,8 +75,9 @@ impl Config {
         }
     }
 
-    /// Returns when `round` ends under the slow timer, which groups rounds into periods and times out only at the end of each period. With
-    /// n peers, a period has k × n + 1 rounds for some integer k, so each period starts with the next leader.
+    /// Returns when `round` ends under the slow timer, which is used on slow networks. That timer groups rounds into periods, and times out
+    /// only at the end of each period. A period is one round longer than a multiple of the peer count, so each period starts with the next
+    /// leader.
     pub(crate) fn slow_deadline(&self, round: Round) -> Time {
         let period = LEAST_SLOW_ROUNDS.next_multiple_of(self.peers as u64) + 1;
         let last = round.number().checked_next_multiple_of(period).and_then(Round::new);

@@ -36,17 +36,17 @@ pub enum Input {
         /// Whether this node would sign the value.
         accept: bool,
     },
-    /// Rejects a value, and cancels the extra time that its proposal added to the round. A leader whose proposal is rejected then costs no
-    /// more time than a silent one. A later [`Input::Verdict`] overrides the rejection.
+    /// Rejects a value. A proposal normally doubles its round's timer, and this input undoes that for the rejected value. Its leader then
+    /// costs no more time than a silent one. A later [`Input::Verdict`] overrides the rejection.
     Dismiss(Hash),
     /// Reports that an honest peer is known to have decided this value, although its proof has not arrived. This node decides the value
     /// too, but has no proof to send to others.
     Follow(Hash),
     /// A peer has reconnected, and may have missed messages from this node.
     Connected(PeerIndex),
-    /// Turns the slow timer on or off, for networks that are too slow for the normal round length. The slow timer ignores a fixed number of
-    /// the normal timer's deadlines, fires at the next one, and ends all expired rounds at once. At that moment all nodes are in the same
-    /// round, whichever timer they use.
+    /// Turns the slow timer on or off, for networks that are too slow for the normal round length. The slow timer groups a fixed number of
+    /// rounds into a period. It fires only at the deadline of the period's last round, and then ends all those rounds at once. At that
+    /// moment all nodes are in the same round, whichever timer they use.
     SlowTimer(bool),
     /// The [deadline](crate::Instance::deadline) has passed.
     Tick,

@@ -91,7 +91,7 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
-    /// The value was rejected. In addition, a proposal of this value does not extend the round's timer, as other proposals do.
+    /// Like `Rejected`, except that a proposal of this value does not extend the round's timer. Any other proposal does extend it.
     Dismissed,
 }
 
@@ -230,7 +230,7 @@ impl Instance {
         }
     }
 
-    /// Whether a rule may still need the message. COMMITs are always needed, because a quorum of them decides in any round.
+    /// Whether the message can still affect this instance. COMMITs always can, because a quorum of them decides in any round.
     fn is_needed(&self, message: &Message) -> bool {
         match message.kind {
             Kind::Commit | Kind::Decided => true,
@@ -240,8 +240,10 @@ impl Instance {
         }
     }
 
-    /// Validates and stores a message. PREPAREs and COMMITs are stored without justifications. A relaying peer could attach a justification
-    /// to such a vote, which would invalidate any message in which this node later cites the vote.
+    /// Validates and stores a message.
+    ///
+    /// Any justification is stripped from a PREPARE or COMMIT, because a relaying peer could have attached one. This node may later cite
+    /// the vote in its own justifications, and the attachment would make those messages invalid.
     fn keep(&mut self, message: Message, out: &mut Vec<Output>) -> Result<(), FaultKind> {
         justification::validate(&self.config, &message)?;
         match message.kind {

@@ -64,7 +64,7 @@ pub enum Excess {
     Bytes {
         /// The frame's size in bytes.
         have: usize,
-        /// The maximum allowed.
+        /// The maximum frame size in bytes.
         limit: usize,
     },
     /// The signed message, or a message in its justification, is too long.

@@ -82,7 +82,7 @@ pub enum Kind {
     Prepare = 2,
     /// The sender saw a quorum of PREPAREs.
     Commit = 3,
-    /// The sender has left the earlier rounds.
+    /// The sender has moved to this message's round, and no longer votes in earlier rounds.
     RoundChange = 4,
     /// The sender proves a decision to a peer that missed it.
     Decided = 5,

@@ -22,7 +22,7 @@ pub enum Output {
     Decide {
         /// The value agreed on.
         value: Hash,
-        /// The round whose COMMITs decided it.
+        /// The round whose COMMITs decided the value.
         round: Round,
         /// The leader of the deciding round. It proposed the value, unless nodes [prepared their own](crate::Input::PrepareOwn) in round 1.
         leader: PeerIndex,
@@ -60,14 +60,14 @@ pub enum Cause {
     Proposal,
     /// f + 1 peers sent a ROUND_CHANGE for this round or a later one.
     RoundChanges,
-    /// A quorum requested a skip to this round or a later one.
+    /// A quorum asked to move to this round or a later one without waiting for the timer.
     Skips,
 }
 
 /// What a node was still waiting for when a round timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Missing {
-    /// The leader's proposal.
+    /// The leader's proposal had not arrived.
     Proposal,
     /// The result of this node's own validity check of the proposal.
     Verdict,

@@ -3,16 +3,17 @@
 
 use crate::{Round, Time};
 
-/// The round timer. Round r ends at `anchor` + r × `round_ms`. Once a justified proposal arrives in round r, the round is *doubled*, and
-/// ends at `anchor` + 2r × `round_ms`.
+/// The round timer. Round r ends at `anchor` + r × `round_ms`. A justified proposal *doubles* the round, which then ends at `anchor` + 2r ×
+/// `round_ms`.
 ///
 /// The timer is eager: it starts when the duty is due, not when this node is ready, so all nodes change rounds and leaders together.
-/// Deadlines are absolute. So a late node passes several rounds at once, and when a doubled round r ends, the rounds up to 2r have expired
-/// too.
+/// Deadlines are absolute, so a late node passes several rounds at once. Likewise, after a doubled round r, the next round with any time
+/// left is 2r + 1.
 ///
-/// All nodes in a cluster, including Charon nodes, must use the same timer. A Byzantine leader of a round r ≡ −1 mod n can double that
-/// round, and then also leads round 2r + 1, which comes next. [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns)
-/// prevents that.
+/// All nodes in a cluster, including Charon nodes, must use the same timer.
+///
+/// With n nodes, rounds r and 2r + 1 have the same leader if r + 1 is a multiple of n. A Byzantine leader could use this to get two turns
+/// in a row. [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) prevents that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timer {
     /// When the duty is due: genesis + slot + the delay of the duty in its slot.
@@ -30,7 +31,7 @@ pub enum Extra {
     None,
     /// Adds this many milliseconds to round 1 only, as Charon does before v1.11.0-rc2.
     FirstRound(u32),
-    /// Adds this many milliseconds to every round, as Charon does from v1.11.0-rc2 on.
+    /// Extends the deadline of every consensus round by this many milliseconds, as Charon does from v1.11.0-rc2 on.
     EveryRound(u32),
 }
 

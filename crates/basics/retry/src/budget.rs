@@ -9,22 +9,23 @@ const COST: u64 = 10;
 /// request may fail twice before a retry succeeds. Without this bonus, such requests would exhaust the budget.
 const FOR_SUCCESS: u64 = 3 * COST;
 
-/// The budget earns one token per interval, even when the endpoint is idle. With one validator, requests alone would take days to refill
-/// it.
+/// The interval at which the retry budget, a token bucket, regains one token even if the endpoint is idle. Each new request also earns a
+/// token, but with one validator that alone would take days to refill the bucket.
 const TRICKLE: Duration = Duration::from_millis(400);
 
-/// The maximum number of retry budget tokens that repeatedly failing requests may spend. This caps the cost of a permanent failure, such as
-/// a key that a signer does not have.
+/// The token limit for a request's second and later retries or hedges. They are denied if they would take the endpoint's spending above
+/// this limit. This caps the cost of a permanent failure, such as a key that a signer does not have.
 const FOR_ANY: u64 = 20 * COST;
 
-/// The token limit that applies to a request's first retry or hedged copy. It is higher than `FOR_ANY`, because one retry is enough for
-/// most transient faults.
+/// The retry budget's token limit for a request's first retry or hedge. It is higher than the limit for later attempts (`FOR_ANY`), because
+/// one retry is enough for most transient faults.
 const FOR_FIRST: u64 = 30 * COST;
 
-/// The spending limit for block requests. They have a separate account, so that a lost block does not drain the attestations' budget.
+/// The token limit for retries and hedges of block requests. Their tokens are counted separately, so that a lost block does not drain the
+/// attestations' retry budget.
 const FOR_BLOCKS: u64 = 40 * COST;
 
-/// How costly it is to lose a request's response. Block requests are retried more aggressively, from a separate budget.
+/// A request's priority for retries. Block requests are retried more aggressively, from a separate budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
     /// A block, or its payload.

@@ -10,12 +10,12 @@ use crate::queue::Queue;
 /// The polling interval for a request whose retry or hedge depends on the outcome of other requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How many hedged copies of a block request are sent on a timer, without evidence that the request was lost. If the endpoint is a signer,
-/// the last copy is sent when the slot's attestations are due.
+/// How many hedged copies (duplicates) of a pending block request are sent on a timer. Other requests are hedged only once they appear to
+/// be lost. For a request to sign a block, the last copy is sent when the slot's attestations are due.
 const TIMED_HEDGES: u32 = 5;
 
-/// How many hedged copies of a request are sent at growing intervals, because an unresponsive endpoint may just be slow. After that many
-/// copies, a slow response would come too late to be worth waiting for.
+/// How many hedged copies of a request are spaced at growing intervals, in case the unresponsive endpoint is just slow. Later copies drop
+/// this extra spacing, because by then a slow response would be too late to be worth waiting for.
 const SPARSE_HEDGES: u32 = 3;
 
 /// How long an endpoint counts as slow after a slow response. This spans two epochs, because a signer with a single validator gets only one
@@ -25,9 +25,9 @@ const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
 /// The parameters for retrying and hedging one request.
 #[derive(Clone, Copy, Debug)]
 pub struct RetryPolicy {
-    /// The kind of request. Requests of the same kind take about equally long, and share a queue.
+    /// The kind of request. Requests of one kind are assumed to take about equally long, and to wait in the same queue at the endpoint.
     pub kind: &'static str,
-    /// How costly it is to lose the response.
+    /// How aggressively the request is retried, and which retry budget it uses.
     pub priority: Priority,
     /// The minimum time to wait before sending a hedged request.
     pub hedge_after: Duration,
@@ -44,7 +44,7 @@ pub struct RequestId(u64);
 /// Identifies a copy of a request: the main attempt or its hedge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Try {
-    /// The first attempt, or a retry after a failure.
+    /// Any attempt that is not a hedge: the original request, or a retry after a failure.
     Main,
     /// The hedged copy, sent while the main attempt is still pending.
     Hedge,
@@ -55,7 +55,7 @@ pub enum Try {
 pub enum Next {
     /// Send the retry or hedge now. The budget has already been charged.
     Send,
-    /// Like `Send`, and cancel the request's earlier hedged copies, which count as failed.
+    /// Send the hedge now, as for `Send`. Also cancel the request's earlier hedged copies, which count as failed.
     Replace,
     /// Send nothing yet, and check again at this time.
     WaitUntil(Duration),
@@ -80,7 +80,7 @@ struct Request {
     until: Duration,
     main: Sent,
     hedge: Option<Sent>,
-    /// True if the endpoint rejected a hedge as a duplicate, which shows that it received the main attempt.
+    /// True if the endpoint rejected a hedged copy of this request as a duplicate, which shows that it received the original.
     is_known_to_endpoint: bool,
     /// True if no other request of the same kind was open when this one started.
     was_alone: bool,
@@ -92,8 +92,9 @@ struct Request {
 }
 
 impl Request {
-    /// Returns when to send the next hedged copy to an endpoint that may just be slow. If the first copy was sent d after the original, the
-    /// next ones are due at 3d, 9d, 27d and so on. A slow endpoint processes every copy, so frequent copies would delay later requests.
+    /// Returns when to send the next hedged copy to an endpoint that may just be slow. The request's age triples from one copy to the next:
+    /// for example, copies go out 1, 3, 9 and 27 seconds after the original. A slow endpoint processes every copy, so frequent copies would
+    /// delay later requests.
     fn sparse_hedge_time(&self, latest: Sent) -> Duration {
         latest.at + 2 * latest.at.saturating_sub(self.main.at)
     }
@@ -182,7 +183,8 @@ impl EndpointState {
         next
     }
 
-    /// Returns when the next hedged copy of a block request is due. `None` for other requests, and after `TIMED_HEDGES` copies.
+    /// Returns when to send the next duplicate (hedged copy) of a pending block request. `None` for other requests, and after
+    /// `TIMED_HEDGES` copies.
     ///
     /// The interval between copies is fixed, unless a recent response took longer than that interval. In that case the interval grows,
     /// because each copy would add to the endpoint's backlog and delay the attestations.
@@ -250,8 +252,8 @@ impl EndpointState {
         queue.next_try_at.get_or_insert(now);
     }
 
-    /// Records a transient failure of the request's hedged copy. The failed copy does not occupy the endpoint's queue, so another one may
-    /// be sent after a backoff.
+    /// Records a transient failure of the request's hedged copy (its duplicate). The endpoint is no longer working on that copy, so another
+    /// one may be sent after a backoff.
     pub fn note_failed_hedge(&mut self, id: RequestId, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();

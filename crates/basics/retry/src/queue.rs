@@ -3,20 +3,21 @@
 
 use std::time::Duration;
 
-/// The minimum probe interval. While an endpoint is silent, only one request per interval is hedged, which is enough to distinguish a dead
-/// connection from a stalled endpoint.
+/// The minimum interval between hedged (duplicate) requests to an endpoint that has stopped responding. Only one request is hedged per
+/// interval. That is enough to tell a dead connection from a stalled endpoint.
 const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(12);
 
-/// The first interval between hedged requests to an unresponsive endpoint, as a multiple of the endpoint's response time. It is long, so
-/// that hedging adds little load to a stalled endpoint.
+/// Sets the initial interval between hedged requests to an unresponsive endpoint: its response time multiplied by this factor. The factor
+/// is large, so that hedging adds little load to a stalled endpoint.
 const RESPONSES_PER_PROBE_INTERVAL: u32 = 30;
 
-/// How many intervals between hedged requests stay constant, instead of doubling, after an endpoint has repeatedly lost requests. At such
-/// an endpoint, a missing response more likely means another lost request than a stall.
+/// The number of hedges that are sent without backing off, once an endpoint has repeatedly lost requests. Normally each hedge doubles the
+/// interval to the next. But at such an endpoint, silence more likely means another lost request than a stall.
 const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
-/// How long a lost request is remembered. A signer with a single validator gets one request per epoch.
+/// How long to remember that the endpoint lost a request, meaning that only a hedged copy got a response. This spans two epochs, because a
+/// signer with a single validator gets only one request per epoch.
 const LOSS_MEMORY: Duration = Duration::from_secs(800);
 
 #[derive(Debug, Default)]
@@ -24,14 +25,13 @@ pub(crate) struct Queue {
     pub(crate) last_response_at: Duration,
     /// The longest wait between responses since the queue was last empty.
     pub(crate) longest_gap: Duration,
-    /// The earliest time at which another hedged copy of a pending request may be sent while the endpoint is not responding.
+    /// The earliest time for the next hedge (a duplicate of a pending request). Applies while the endpoint is not responding.
     pub(crate) next_hedge_at: Duration,
-    /// The interval between hedged copies of pending requests, applied after the next copy is sent. `None` until a response has shown how
-    /// fast the endpoint is.
+    /// How long to wait between the next hedged request and the one after it. `None` until the first response or hedge.
     probe_interval: Option<Duration>,
     /// How many more hedged requests are sent at a constant `probe_interval`. After that, each one doubles the interval.
     steady_intervals: u32,
-    /// When a request was last found to be lost.
+    /// When a request was last lost: a hedged copy got the response while the original was still pending.
     lost_at: Option<Duration>,
     /// The earliest time for the next retry. While requests of this kind are failing, they are retried one at a time.
     pub(crate) next_try_at: Option<Duration>,
@@ -48,7 +48,7 @@ impl Queue {
         self.next_try_at = None;
     }
 
-    /// Notes that a hedge got the response while the original request was still pending.
+    /// Records a lost request: a duplicate (hedge) got the response while the original was still pending.
     pub(crate) fn note_lost_request(&mut self, now: Duration) {
         // A single loss is ordinary, such as a connection that a router has dropped.
         self.steady_intervals = if self.remembers_loss(now) { STEADY_INTERVALS_AFTER_LOSS } else { 0 };

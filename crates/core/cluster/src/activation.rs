@@ -1,7 +1,7 @@
 //! The messages that a new validator signs so that it can be activated and run: deposits and a builder registration.
 //!
-//! They follow from the definition and the new key alone. `create` on one machine and a key ceremony of many therefore
-//! sign the same messages.
+//! The messages depend only on the cluster definition and the new key. So they are the same whether the key comes from `create` on one
+//! machine, or from a distributed key ceremony.
 
 use eth::{
     Container, DepositData, DepositMessage, Hash32, Root, SignedValidatorRegistration, ValidatorRegistration,
@@ -23,7 +23,7 @@ pub struct ActivationMessages {
 }
 
 impl Definition {
-    /// The activation messages of the validator at `position`.
+    /// Returns the unsigned deposits and builder registration for the new validator at `position`.
     ///
     /// # Errors
     /// The definition's deposit amounts are invalid: see [`Definition::deposits_to_sign`].
@@ -92,7 +92,7 @@ impl Definition {
         Ok(paid)
     }
 
-    /// The lock's entry for the validator at `position`, with its activation messages signed.
+    /// Builds the cluster lock's entry for the validator at `position`, from its keys, signed deposits and signed builder registration.
     pub fn validator(
         &self,
         position: usize,

@@ -20,10 +20,12 @@ pub const KEYS_MAX: usize = 4;
 /// The maximum length of a listed builder's URL, in characters.
 pub const URL_MAX: usize = 255;
 
-/// The maximum size, in bytes, of the data that a proposer signs for a builder. A host name has at most 253.
+/// The maximum size, in bytes, of the data that a proposer signs in its bid request. That data is usually the builder's host name, which
+/// has at most 253 bytes.
 pub const DATA_MAX: usize = 255;
 
-/// The maximum promised payment for which a cluster can trust a builder, per block: 10,000 ETH. No block has paid a tenth of this.
+/// The upper limit for a builder's `trusted_gwei`, the payment per block that the cluster accepts on the builder's promise alone. The limit
+/// is 10,000 ETH, and no block has paid a tenth of that.
 pub const TRUSTED_GWEI_MAX: u64 = 10_000_000_000_000;
 
 /// A builder or relay from which proposers request bids.
@@ -38,11 +40,13 @@ pub struct Builder {
     pub data: Vec<u8>,
     /// The keys with which the builder signs its bids. If empty, the beacon node accepts a bid signed by any key.
     pub keys: Vec<PublicKeyBytes>,
-    /// The maximum promised (in-payload) payment that counts towards this builder's bids, in Gwei.
+    /// How much this builder is trusted to pay, in Gwei. A bid can promise a payment inside the execution payload, and the promise counts
+    /// towards the bid's value only up to this amount.
     pub trusted_gwei: u64,
 }
 
-/// The builders that a cluster's operators have agreed on. If there are two lists, the greater one according to `Ord` takes effect.
+/// The builders that a cluster's operators have agreed on. If they have agreed on several lists, the greatest according to `Ord` takes
+/// effect, which is the one suggested last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BuilderList {
@@ -171,8 +175,8 @@ impl BuilderList {
 
     /// Merges this list with `own`, the builders in the node's local settings, and returns the builders to request bids from.
     ///
-    /// A local builder with the same data as a listed one overrides only that builder's URL, for example with the operator's sidecar. The
-    /// other local builders are appended, up to the limit.
+    /// Builders are matched by their `data` field, which is usually the host name. A local builder that matches a listed one overrides only
+    /// the URL, for example with the operator's sidecar. The other local builders are appended, up to the limit.
     pub fn with_own(&self, own: &[Builder]) -> Vec<Builder> {
         let mut requested = self.builders.clone();
         for builder in own {

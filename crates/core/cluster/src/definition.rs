@@ -83,9 +83,9 @@ pub struct OperatorEntry {
 /// The validators' fee recipients and withdrawal addresses, in the layout of the definition's version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Addresses {
-    /// One pair for all validators (up to v1.4).
+    /// All validators share one fee recipient and one withdrawal address (up to v1.4).
     Shared(ValidatorAddresses),
-    /// One pair for each validator (v1.5 and later).
+    /// Each validator has its own fee recipient and withdrawal address (v1.5 and later).
     Each(Vec<ValidatorAddresses>),
 }
 

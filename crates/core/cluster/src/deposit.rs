@@ -53,8 +53,9 @@ impl Balance {
 
     /// Returns true if the validator is certain to be activated when these deposits are credited in this order.
     ///
-    /// The effective balance is updated once per epoch, and nobody knows in advance which deposits will share an epoch. So this assumes the
-    /// worst case: an epoch ends at the point that leaves the effective balance highest while still below 32 ETH.
+    /// The effective balance is updated once per epoch, with hysteresis, so the result depends on which deposits share an epoch. That is
+    /// not known in advance. This function assumes the worst case: an update between two deposits brings the effective balance as close to
+    /// 32 ETH as possible without reaching it.
     pub fn activates_with(self, deposits: &[u64]) -> bool {
         let updated = |effective: u64, actual: u64| match effective.saturating_add(UPWARD_THRESHOLD) < actual
         {

@@ -99,7 +99,7 @@ pub enum Error {
     AddressChecksum(String),
     /// Expected either no wallet addresses, or one per operator.
     WalletCount { found: usize, nodes: usize },
-    /// Operators' wallets are given, but no creator's wallet.
+    /// The new cluster has wallet addresses for its operators, but none for its creator.
     NoCreator,
     /// Expected either no node addresses, or one per node.
     EndpointCount { found: usize, nodes: usize },

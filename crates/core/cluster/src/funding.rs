@@ -3,10 +3,12 @@
 //! Deposits are irreversible, so [`advise`] recommends one only if all of these hold:
 //!
 //! 1. A beacon node has a head that is recent by the local clock, and all beacon nodes with such a head agree.
-//! 2. No validator in the lock has, or will get, withdrawal credentials that differ from the lock's. The exception is a validator that
-//!    needs no payment and has no deposit in the lock: its key was split, and it already had its credentials.
+//! 2. No validator in the lock has, or will get, withdrawal credentials that differ from the lock's.
 //! 3. Enough nodes are running this exact lock and can perform their duties.
 //! 4. The amount activates the validator, regardless of the epochs in which the chain credits its deposits.
+//!
+//! Rule 2 exempts a validator that needs no payment and has no deposit data in the lock. Such a validator had its credentials before its
+//! key was split into shares.
 //!
 //! The relevant chain rules are `apply_pending_deposit`, `process_effective_balance_updates` and `is_eligible_for_activation_queue` in the
 //! Electra consensus specification.
@@ -81,8 +83,10 @@ pub enum NodeState {
 }
 
 impl NodeState {
-    /// Returns true if the node counts towards [`has_enough_nodes`]. [`NodeState::Unreported`] nodes count too, so code that advises the
-    /// user to deposit must list them. The user can then check with their operators.
+    /// Returns true if the node counts towards [`has_enough_nodes`].
+    ///
+    /// [`NodeState::Unreported`] nodes count too. Any advice to deposit must list those nodes, so that the user can first check with the
+    /// operators who run them.
     pub fn counts(self) -> bool {
         matches!(self, NodeState::Able | NodeState::Unreported)
     }
@@ -110,8 +114,8 @@ pub struct Advice {
     pub queued: usize,
     /// The validators with a queued deposit that the chain will drop because its signature is invalid.
     pub dropped: Vec<GroupKey>,
-    /// The on-chain withdrawal credentials that differ from the lock's, by validator. A mismatch is tolerated only if the validator needs
-    /// no further deposit and the lock has no deposit data for it.
+    /// The on-chain withdrawal credentials that differ from the lock's, by validator. These validators need no further deposit and have no
+    /// deposit data in the lock. For any other validator, a mismatch makes `advise` fail.
     pub other_credentials: BTreeMap<GroupKey, Hash32>,
 }
 
@@ -135,10 +139,10 @@ pub struct TopUp {
     pub is_registered: bool,
 }
 
-/// Why no deposit can safely be advised.
+/// The reason why it is not safe to make a deposit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Blocker {
-    /// No beacon node has a verified head that is fresh.
+    /// No beacon node has a verified head that is at most `MAX_HEAD_AGE` slots old.
     NoFreshHead,
     /// These validators have withdrawal credentials that differ from the lock's, so their stake would go elsewhere. This is permanent.
     ForeignCredentials(BTreeMap<GroupKey, Hash32>),
@@ -150,8 +154,8 @@ pub enum Blocker {
     TooFewNodes,
     /// The lock's deposit amounts cannot activate a validator.
     Amounts(Error),
-    /// The lock is missing valid deposit data or a withdrawal address for a validator that awaits its deposit. Neither the chain nor the
-    /// nodes would block the deposits. The enclosed advice says what needs funding, but its `deposits` list is empty.
+    /// The lock is missing valid deposit data or a withdrawal address for a validator that awaits its deposit. All checks of the chain and
+    /// the nodes have passed. The enclosed advice says what needs funding, but its `deposits` list is empty.
     NoDeposit(Box<Advice>),
 }
 

@@ -1,8 +1,12 @@
 //! The hash tree of cluster files and consensus messages.
 //!
-//! It is SSZ's tree with three differences, which are part of the format (docs/protocol/wire.md 1.3): an empty byte
-//! string adds no chunk, a long one is merkleised without its length, and a short one is padded on the side that its
-//! field defines. So `b` and `b ‖ 00` may have the same hash: use this for these formats only.
+//! It is SSZ's tree with three differences, which are part of the format (docs/protocol/wire.md 1.3):
+//!
+//! - An empty byte string adds no chunk.
+//! - A byte string longer than a chunk is merkleised without its length.
+//! - A shorter byte string is padded on the left or the right, depending on the field.
+//!
+//! So `b` and `b ‖ 00` may have the same hash: use this for these formats only.
 
 use std::sync::LazyLock;
 
@@ -65,7 +69,8 @@ impl HashWalker {
         Mark(self.chunks.len())
     }
 
-    /// Appends a byte string without its length. An empty string adds no chunk. Any other adds one, padded on the right.
+    /// Appends a byte string, without mixing in its length. An empty string adds nothing. Up to 32 bytes become one chunk, padded on the
+    /// right. A longer string is merkleised, and its root is added.
     pub fn put_bytes(&mut self, bytes: &[u8]) {
         match bytes.len() {
             0 => {}

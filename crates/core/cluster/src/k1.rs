@@ -72,7 +72,8 @@ impl NodeKey {
         NodePublicKey(self.0.public_key())
     }
 
-    /// Derives this node's second identity key, which it uses to connect to nodes that may be running a different lock.
+    /// Derives the key for this node's separate *visitor* libp2p identity. The node uses it to query nodes that may be running a different
+    /// cluster lock. The separate peer ID keeps such a connection from being mistaken for the node's regular one.
     pub fn visitor(&self) -> NodeKey {
         NodeKey(self.0.add_tweak(&self.public_key().visitor_tweak()).expect(NO_OPPOSITE))
     }

@@ -7,8 +7,8 @@ const NICKNAME: usize = 32;
 
 /// An operator's display name, such as `operator 2 (anna, iron-horse)`.
 ///
-/// The number is the zero-based position in the cluster files, as in `--p2p-peers` and `node0`. It always comes first, because each node
-/// chooses its own nickname and could copy another's. A share number is never shown in its place.
+/// The number is the operator's zero-based position in the cluster files, as in `--p2p-peers` and `node0`. It is never the key share's
+/// number, which counts from 1. The number always comes first, because each node chooses its own nickname and could copy another's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorName {
     position: usize,

@@ -28,7 +28,7 @@ pub enum FormatVersion {
     V1_7,
     /// Allows several deposits for each validator.
     V1_8,
-    /// Adds the consensus protocol.
+    /// Adds a field that names the cluster's consensus protocol.
     V1_9,
     /// Adds the gas limit, and whether validators compound.
     V1_10,

@@ -17,7 +17,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::gloas::Gap;
 use crate::history::Stall;
 
-/// The maximum number of attempts that are kept. A ten-node cluster with all its components has fewer than 200.
+/// The maximum number of stored results, one for each component and kind of work. A ten-node cluster with all its components has fewer than
+/// 200.
 const MOST_ATTEMPTS: usize = 1_024;
 
 /// A part of the system whose successes and failures are recorded, such as a beacon node or a signer. Components are identified by name,
@@ -41,11 +42,11 @@ pub enum Component {
     Builders(Vec<String>),
 }
 
-/// The kind of work that a component attempted.
+/// A task whose latest success or failure is recorded for each `Component`, such as a beacon node or a signer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
-    /// Performing the component's part of a duty.
+    /// Working on a duty of this kind, for example building the block (a beacon node) or signing it (a signer).
     Duty(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
     /// Publishing a block or a payload.
     Publishing(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
@@ -72,7 +73,7 @@ pub enum Fault {
     },
     /// A signer, validator client or peer should have supplied a signature, but never did.
     Unsigned,
-    /// A block was built without the builders' bids.
+    /// A block was built without builder bids, which may have cost fees. The field says why the bids were lost.
     Bids(LostBids),
     /// A block did not pay its fees in full.
     Fees(FeeLoss),
@@ -166,7 +167,8 @@ impl Attempt {
         self.has_open_fault() && self.failures_before >= tolerated
     }
 
-    /// Returns true if the attempt failed and the failure has not been dismissed.
+    /// Returns true if this attempt failed and the failure still stands. It is cleared when the operator dismisses it, or when the failed
+    /// component is removed.
     pub fn has_open_fault(&self) -> bool {
         self.fault.is_some() && !self.is_dismissed
     }
@@ -177,8 +179,8 @@ impl Attempt {
 pub struct Attempts(Vec<Attempt>);
 
 impl Attempts {
-    /// Restores the attempts that an earlier run stored. Attempts after slot `last` are dropped: they come from a wrong clock, and would
-    /// mask all real ones.
+    /// Restores each component's latest results, as stored by an earlier run. Results after slot `last` are dropped. They come from a wrong
+    /// clock, and real results would be ignored as older.
     pub fn restore(stored: Vec<Attempt>, last: Slot) -> Attempts {
         let mut attempts = Attempts::default();
         for attempt in stored.into_iter().take(MOST_ATTEMPTS) {
@@ -194,7 +196,7 @@ impl Attempts {
         &self.0
     }
 
-    /// Returns the failed attempts that should be reported to the operator.
+    /// Returns the failures to report to the operator, from each component's latest attempt at each kind of work.
     pub fn failures(&self) -> impl Iterator<Item = &Attempt> {
         self.0.iter().filter(|attempt| attempt.is_failure())
     }
@@ -237,8 +239,9 @@ impl Attempts {
         }
     }
 
-    /// Returns the latest slot in which this node's signer or validator client failed to sign, among the failures that have since been
-    /// dismissed. The slot is reported to peers, which then clear their own record of that failure.
+    /// Returns the latest slot in which this node's signer or validator client failed to sign. Only counts failures that the operator has
+    /// since dismissed as fixed, or whose component was removed. The slot is reported to peers, which then clear their own record of that
+    /// failure.
     pub fn repaired_slot(&self) -> Option<Slot> {
         self.0
             .iter()

@@ -30,7 +30,7 @@ pub struct BlockSteps {
     pub published_ms: Option<i64>,
     /// The round in which the cluster agreed.
     pub round: Option<u64>,
-    /// The node that proposed the block first.
+    /// The consensus leader that first proposed the decided block. Later leaders may have re-proposed it.
     pub leader: Option<String>,
     /// The node whose turn it was to propose: the first one in the leader order that was online.
     pub turn: Option<String>,

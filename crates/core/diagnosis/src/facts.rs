@@ -41,7 +41,7 @@ pub enum ProposerConfigState {
     Fine,
     /// Phalanx recently changed the file, so the validator client needs a restart.
     Rewritten,
-    /// It differs from the cluster's settings, or cannot be read or written.
+    /// The file differs from the cluster's settings, or cannot be read or written.
     Problem {
         /// What is wrong.
         cause: String,
@@ -76,9 +76,10 @@ pub struct Facts {
     pub wait: Option<Wait>,
     /// The state of the key shares.
     pub shares: SharesFacts,
-    /// The risks that are currently active.
+    /// The ongoing faults that no missed duty would reveal, such as a second node running with this node's key.
     pub risks: BTreeSet<Risk>,
-    /// The risks and beacon node degradations that were checked and found absent at least once since startup.
+    /// The risks and beacon node degradations that have passed a check since startup. This is the evidence needed to resolve their alerts,
+    /// since a restarted node may simply not have noticed a problem yet.
     pub ruled_out: Vec<Subject>,
     /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
@@ -152,9 +153,9 @@ pub struct Facts {
     pub blocks: Vec<Tally>,
     /// The results of finished duties other than attestations and block proposals in recent epochs, by kind, latest first.
     pub other_duties: BTreeMap<DutyKind, Vec<Tally>>,
-    /// The assessment of recent attestation rewards, from the reward accounts.
+    /// An assessment of whether recent attestations earn enough, based on the node's record of what the chain paid.
     pub earning: Earning,
-    /// The latest payment that a still-trusted builder promised and failed to make.
+    /// The latest payment that a builder promised but failed to make, if the cluster still accepts that builder's promises.
     pub broken_trust: Option<BrokenTrust>,
     /// The failed attempts that have not been resolved or dismissed, however old they are.
     pub failures: Vec<Failure>,
@@ -198,7 +199,7 @@ pub struct Failure {
     pub component: Component,
     /// The component's position, if it is a beacon node or a peer.
     pub position: Option<usize>,
-    /// What the component attempted.
+    /// The work at which the beacon node, signer or other component failed.
     pub work: Work,
     /// How the attempt failed.
     pub fault: Fault,
@@ -213,12 +214,12 @@ pub struct Failure {
 pub enum Blocker {
     /// None of the node's keystores can be decrypted.
     KeystoresLocked,
-    /// These slashed validators have triggered the brake.
+    /// These validators were slashed, so the node has stopped signing for all validators (the slashing brake).
     Brake(Vec<ValidatorIndex>),
-    /// The rollback check has not yet confirmed the node's ledger.
+    /// Peers have not yet confirmed that the node's slashing protection database is up to date (the rollback check).
     RollbackCheck(StartCheck),
-    /// The node was restored from a backup, and its key shares may be outdated. `Some` means that the operator must confirm manually that
-    /// the shares are current, and lists the peers that have not confirmed this.
+    /// The node was restored from a backup, and its key shares may be outdated. The field is `Some` if the operator must confirm manually
+    /// that the shares are current. It then lists the peers that have not vouched for the shares.
     RestoredShares(Option<Vec<(PeerIndex, PeerLock)>>),
     /// Maps each signer's name to the validators that it is failing to sign for.
     Unsigned(BTreeMap<String, Vec<GroupKey>>),
@@ -245,26 +246,28 @@ pub struct OpenedKeystores {
 /// What a node is waiting for after startup. The wait ends without operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// The rollback check, with the Unix time at which the node will start attesting, if known.
+    /// The node is waiting for the check that its slashing protection database was not rolled back. Holds the Unix time at which the node
+    /// will start attesting, if known.
     Ledger(Option<u64>),
-    /// The doppelganger check for validators whose existing keys were split.
+    /// The node is waiting for the doppelganger check to end. Its key shares were split from existing validator keys, which another client
+    /// may still be using.
     OtherClient,
     /// The node was restored from a backup, and is waiting for its doppelganger check to end.
     RestoredShares,
-    /// A restored node is fetching its new key shares from a peer that stores them for it.
+    /// The node was restored from a backup, and is fetching its new key shares. Peers store an encrypted copy of those shares.
     NewShares,
     /// The node is decrypting its keystores.
     Keystores(OpenedKeystores),
 }
 
-/// A node's uptime, classified by which problems its recent start could still explain.
+/// How recently a node started. Some problems are normal shortly after startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Age {
     /// The node may not have connected to its peers yet.
     Connecting,
-    /// The node may still be waiting to attest after startup.
+    /// The node has had time to connect, but its startup delay before attesting may not be over yet.
     Waiting,
-    /// The node has run long enough that its start explains no problems, or its start time is unknown.
+    /// The node is past all startup delays, or its start time is unknown.
     #[default]
     Settled,
 }
@@ -303,7 +306,7 @@ pub struct NodeFacts {
     pub last_fork_epoch: Option<Epoch>,
     /// True if the peer uses or trusts different builders than this node.
     pub has_other_builders: bool,
-    /// True if the node has `builder-api` off, and too few nodes have it on to sign builder blocks.
+    /// True if this node has `builder-api` off and fewer than `threshold` nodes have it on. The cluster then cannot sign builder blocks.
     pub blocks_builders: bool,
     /// True if the node requires two different clients per layer to agree on checkpoints (the two-client rule), but the cluster has no
     /// second client.
@@ -316,8 +319,8 @@ pub struct NodeFacts {
     pub lacks_gloas: bool,
     /// The condition of the node's healthiest beacon node, if it has reported one.
     pub beacon_node: Option<Condition>,
-    /// Whether the node signed attestations, per slot, latest first. Covers only the slots in which any node attested and the node
-    /// described here was connected to the local node.
+    /// Whether this operator's node signed attestations, per slot, latest first. Omits slots in which no node attested, and slots in which
+    /// it was not connected to the local node.
     pub signed: Vec<(Slot, bool)>,
 }
 
@@ -338,7 +341,7 @@ pub struct Tally {
     pub is_awaited: bool,
     /// True if some signatures were published but not included on the chain.
     pub is_left_out: bool,
-    /// True if peers may have published the remaining signatures without this node noticing.
+    /// True if some of the duty's signatures were not seen to be published, but peers may have published them without this node noticing.
     pub is_unknown: bool,
     /// Whether enough nodes have signed.
     pub is_signed: bool,

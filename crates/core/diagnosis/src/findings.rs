@@ -29,8 +29,9 @@ use crate::nodes::Nodes;
 use crate::readiness::Readiness;
 use crate::status::{Finding, Level, NodeState, Subject};
 
-/// Returns all problems, costliest first: slashing, a halt, lost fault tolerance, lost rewards, lost fees, and then future risks. A cause
-/// comes before the missed duties that result from it. Remembered failures come last, because they may be months old.
+/// Returns all problems, costliest first: slashing, stopped signing, lost fault tolerance, lost rewards, lost fees, and then future risks.
+/// A cause comes before the missed duties that result from it. Past failures that were never cleared come last, because they may be months
+/// old.
 pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let mut problems = Vec::new();
     problems.extend(own_node::brake(facts));

@@ -22,8 +22,8 @@ use crate::status::Outcome;
 /// For how many seconds after its start a node may still be connecting to its peers.
 const CONNECTING_S: u64 = 30;
 
-/// For how many seconds after an outage the quorum counts as new. By then, the peers have been polled again on whether they can perform
-/// their duties.
+/// For how many seconds after an outage the cluster counts as just recovered. By the end of this time, the peers have been polled again on
+/// whether they can perform their duties.
 const RECOVERY_S: u64 = 12;
 
 /// How many epochs a node may have to wait after startup before it attests, including the epoch in which it started.
@@ -225,7 +225,8 @@ impl Moment<'_> {
         node
     }
 
-    /// Returns whether the peer signed, for each slot after `first` in which some node attested. Latest first.
+    /// Returns, for each slot after `first`, whether the peer signed that slot's attestations. Latest first. Omits slots in which no node
+    /// attested.
     fn signatures_after(&self, first: Slot, peer: PeerIndex) -> Vec<(Slot, bool)> {
         let mut signed = Vec::new();
         for (duty, steps) in self.observed.history.duties.iter().rev() {
@@ -258,8 +259,8 @@ impl Moment<'_> {
         }
     }
 
-    /// Returns the startup step that the node is waiting for. Returns `None` if there is no such step, or if the wait may never end. In the
-    /// second case, the operator is shown the cause as a problem instead.
+    /// Returns the startup step that the node is waiting for, if any. A wait that may never end by itself also gives `None`, because its
+    /// cause is shown to the operator as a problem instead.
     fn wait(&self, readiness: Readiness, nodes: usize, needed: usize) -> Option<Wait> {
         let observed = self.observed;
         let is_connecting = self.own_age() == Age::Connecting;

@@ -44,8 +44,10 @@ pub fn begins(spec: &Spec) -> Option<u64> {
     Some(start_of(spec, first_epoch(spec)?))
 }
 
-/// Returns the publicly announced start of Gloas, in Unix seconds, if `spec` has missed the announcement. That is the case if `spec` has no
-/// date for the fork, or an earlier date, which is taken to be withdrawn. A later date is treated as a postponement.
+/// Returns the publicly announced start of Gloas, in Unix seconds, if `spec` does not reflect that announcement.
+///
+/// That is the case if `spec` has not scheduled Gloas, or schedules it before the announced date. An earlier date is assumed to be
+/// obsolete, whereas a later one is accepted as a postponement.
 pub fn missed_announcement(spec: &Spec) -> Option<u64> {
     let network = public_network(spec)?;
     let (_, announced) = ANNOUNCED.into_iter().find(|(name, _)| *name == network.name)?;

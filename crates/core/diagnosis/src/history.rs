@@ -99,12 +99,12 @@ pub struct Steps {
     /// Identifies the signatures counted in `done`, by validator and sync subcommittee. This avoids double counting, since a signature may
     /// be found on the chain before this node also publishes it.
     pub done_assignments: BTreeSet<Assignment>,
-    /// True if the duty has ended and a beacon node accepted every signature. `done_assignments` is then cleared to save memory, since it
-    /// has many entries in a large cluster.
+    /// True if the duty has ended and a beacon node accepted every signature. The per-signature set `done_assignments` is then cleared to
+    /// save memory, since it has many entries in a large cluster.
     pub is_closed_whole: bool,
     /// The reasons why signatures were missed.
     pub missed: BTreeSet<Reason>,
-    /// The peers that signed.
+    /// The indices of the peers that sent a partial signature for this duty.
     pub signers: BTreeSet<u8>,
     /// When the first signature of each peer arrived.
     pub signed_by: BTreeMap<u8, i64>,
@@ -112,26 +112,26 @@ pub struct Steps {
     pub are_peers_excused: bool,
     /// How many of the duty's signatures the chain has included.
     pub inclusion: Inclusion,
-    /// The duty's first validator.
+    /// The first validator for which the engine announced that it expects a signature for this duty.
     pub first_key: Option<GroupKey>,
     /// The result from each beacon node from which the block was requested.
     pub builds: BTreeMap<BeaconNodeId, Build>,
     /// The node that first proposed the decided block in consensus, and the first available node in the leader rotation. The two differ if
     /// a node led out of turn.
     pub lead: Option<Lead>,
-    /// The consensus leader that originally chose the block. `None` if unknown, for example if this node only saw leaders that QBFT
-    /// required to re-propose the block.
+    /// The consensus leader that originally chose the block. `None` if unknown, for example if this node saw only re-proposals. QBFT can
+    /// force later leaders to re-propose a block.
     pub author: Option<PeerIndex>,
     /// Whether the ledger permitted this node to sign the block.
     pub is_permitted: bool,
-    /// True if this node was working and had a quorum of peers when the duty ended. `None` until the ended duty has been reviewed for
-    /// beacon node and signer failures.
+    /// True if this node was in a position to observe the duty's end: it was working, and connected to a quorum. `None` until the duty has
+    /// ended and has been checked for beacon node and signer failures.
     pub is_witnessed: Option<bool>,
     /// Whether the peers may have done the duty without this node noticing.
     pub is_unobserved: bool,
 }
 
-/// A beacon node's work on a block, with times as in [`Steps`].
+/// A beacon node's work on a block. Times are in milliseconds from the start of the slot, as in [`Steps`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Build {
     /// When the block was first requested from this beacon node.
@@ -148,7 +148,7 @@ pub struct Build {
 }
 
 impl Steps {
-    /// Returns the outcome, as of slot `now`, of this duty for `slot`.
+    /// Returns this duty's outcome so far. `slot` is the duty's slot, and `now` is the current slot.
     pub(crate) fn outcome(&self, slot: Slot, now: Slot) -> Outcome {
         let is_over = slot.0 + 1 < now.0 || !self.missed.is_empty() || self.inclusion.left_out > 0;
         match self.succeeded() {
@@ -231,7 +231,7 @@ impl Inclusion {
     }
 }
 
-/// The duties of an epoch that the beacon node has reported.
+/// The validators' scheduled duties for one epoch, as reported by the beacon node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Planned {
     pub(crate) proposals: Vec<(Slot, ValidatorIndex)>,

@@ -188,7 +188,7 @@ impl WrongFees {
         format!("{command} --validators {}", keys.join(","))
     }
 
-    /// The next step, short enough for an alert.
+    /// Returns the instruction that tells the operator how to fix the fee recipients. It is short enough for an alert.
     pub(crate) fn step(&self) -> String {
         const MAX_KEYS: usize = 4;
 

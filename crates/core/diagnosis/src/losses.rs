@@ -15,22 +15,24 @@ use crate::words::{Advice, seconds};
 /// The cause shown for every duty that was missed during an outage, regardless of the step at which it stopped.
 pub const TOO_FEW_NODES: &str = "Too few nodes were online.";
 
-/// How many epochs of reward history are needed to detect scattered attestation misses from the rewards. Once that many are available, this
-/// module reports only consecutive misses.
+/// How many epochs of reward history are needed before low rewards reliably reveal scattered attestation misses. From then on, this module
+/// leaves scattered misses to the rewards check, and reports only consecutive ones.
 const ENOUGH_EPOCHS: usize = 32;
 
 const PENALTY: &str = "and each one loses its reward and incurs a penalty";
 const UNPAID: &str = "which costs no rewards but weakens the network";
 
-/// The threshold at which misses of one kind of duty are reported. At least `lost` of the latest `of` slots with that duty must have a
-/// miss. One of those misses must be among the latest `recent` such slots.
+/// The rule for when to report misses of one kind of duty. It looks only at slots with that duty, and needs both of these:
+///
+/// - At least `lost` misses in the latest `of` slots.
+/// - At least one miss in the latest `recent` slots.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rule {
     /// The kind of duty.
     pub kind: DutyKind,
     /// The name of the lost duties, capitalised to start a sentence.
     pub what: &'static str,
-    /// The cost of the loss, worded to end a sentence.
+    /// What missing these duties costs, as the closing phrase of the finding's sentence, such as "along with their fees".
     pub(crate) cost: &'static str,
     lost: usize,
     of: usize,
@@ -95,7 +97,7 @@ pub static RULES: [Rule; 8] = [
 /// A kind of duty that is currently being missed, with the cause and the next step.
 #[derive(Debug)]
 pub struct Loss {
-    /// The loss rule that was triggered.
+    /// The reporting rule whose threshold of missed duties was reached.
     pub rule: &'static Rule,
     pub(crate) advice: Advice,
 }
@@ -110,8 +112,8 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     RULES.iter().map(|rule| Subject::Loss(rule.kind)).chain(of_fees).map(Subject::name)
 }
 
-/// Returns the frequent duties that are being missed after slot `after`, costliest first. Misses of rare duties are tracked in `Attempts`
-/// instead.
+/// Returns the kinds of duty that are being missed repeatedly after slot `after`, with the most expensive loss first. Covers only frequent
+/// duties, such as attestations. Rare duties, such as block proposals, are tracked in `Attempts` instead.
 pub fn losses(facts: &Facts, after: Slot) -> impl Iterator<Item = Loss> {
     RULES.iter().filter(|rule| rule.lost > 1).filter_map(move |rule| assess(rule, facts, after))
 }

@@ -62,8 +62,8 @@ fn parts(name: &str) -> Option<(&str, &str, Option<&str>)> {
     })
 }
 
-/// Reads what follows the word "operator", as in ` 2 (iron-horse)` or `s 1, 2 and 3`. Returns those operators' names and the text after
-/// them, if any of them has a nickname.
+/// Expands a reference such as "operator 2 (iron-horse)" or "operators 1, 2 and 3" to full names with nicknames. `text` starts right after
+/// the letters "operator". Returns the full names and the rest of `text`, or `None` if none of those operators has a nickname.
 fn full_names<'a>(text: &'a str, names: &[String]) -> Option<(String, &'a str)> {
     let (first, mut rest) = number(text.strip_prefix("s ").or(text.strip_prefix(' '))?)?;
     let mut found = vec![names.get(first)?];

@@ -1,5 +1,5 @@
-//! Assesses which nodes can sign the next duty. Fault tolerance, restart advice and the resolution of alerts all derive from this one
-//! assessment, and each node sends its own result to its peers (docs/protocol/diagnosis.md).
+//! Assesses which nodes can sign the next duty. This one assessment determines the cluster's fault tolerance, the restart advice, and when
+//! an alert counts as resolved. Each node also tells its peers whether it can sign itself (docs/protocol/diagnosis.md).
 
 use wire::charon::Ability;
 
@@ -9,7 +9,7 @@ use crate::readiness::Readiness;
 use crate::status::{NodeState, NodeVerdict};
 use crate::words::capitalized;
 
-/// A peer counts as not signing once the attestations without its signature span this many slots. One or two signatures may simply be lost
+/// A peer counts as not signing once it has missed consecutive attestations over this many slots. One or two signatures may simply be lost
 /// in transit.
 const UNSIGNED_SLOTS: u64 = 3;
 
@@ -66,7 +66,7 @@ impl Nodes {
     }
 }
 
-/// Returns the signing ability that this node reports to its peers, based on its own diagnosis.
+/// Returns what this node reports to its peers about itself: whether it can sign, is still starting, or is unable to sign.
 pub fn own_ability(facts: &Facts) -> Ability {
     match Nodes::assess(facts).all[facts.me].state {
         NodeState::Starting => Ability::Waits,

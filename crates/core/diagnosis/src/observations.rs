@@ -45,7 +45,7 @@ use crate::shares::SharesFacts;
 use crate::status::{Change, Subject};
 use crate::validator_status::ValidatorSummary;
 
-/// The latest state of the beacon node that is queried first.
+/// The latest sync status of this node's preferred beacon node, which is the one that gets requests first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BeaconNode {
     /// The beacon node is not responding.
@@ -98,7 +98,7 @@ pub struct Observations {
     pub ways: Ways,
     /// The peers whose lock differs from this node's, where no lock switch explains the difference.
     pub other_locks: BTreeSet<PeerIndex>,
-    /// The cluster's protocol, once it is known.
+    /// Whether the nodes use the fast protocol or Charon's protocol with each other. `None` until known.
     pub protocol: Option<ClusterProtocol>,
     /// True if most peers' clocks disagree with this machine's.
     pub is_clock_wrong: bool,
@@ -115,7 +115,7 @@ pub struct Observations {
     pub(crate) degradations: BTreeMap<Degradation, String>,
     /// This node's beacon nodes whose fork schedule differs from the one that the node follows.
     pub fork_dissent: Option<ForkDissent>,
-    /// The epoch in which the beacon nodes last reported finality, and the finalized epoch that they reported.
+    /// The beacon nodes' latest finality report: the epoch in which it was made, and the finalized epoch.
     pub finality: Option<(Epoch, Epoch)>,
     /// True if some of the current epoch's duties have not been fetched.
     pub are_duties_unknown: bool,
@@ -137,7 +137,7 @@ pub struct Observations {
     pub are_keystores_locked: bool,
     /// The progress of keystore decryption, while it is running.
     pub opened_keystores: Option<OpenedKeystores>,
-    /// Tracks, for each validator, whether this node signed the attestations that its slashing protection allowed.
+    /// Tracks, for each validator, whether this node actually signed its attestations after slashing protection had allowed them.
     pub signing: SigningCoverage,
     /// Whether a signer or a validator client has submitted a signature since the start, valid or not.
     pub(crate) has_submitted: bool,
@@ -158,7 +158,8 @@ pub struct Observations {
     pub free_bytes: Option<u64>,
     /// Each risk, with the time at which it expires.
     pub(crate) risks: BTreeMap<Risk, Time>,
-    /// The risks and beacon node degradations that were checked and found absent at least once since startup.
+    /// The risks and beacon node degradations that have passed a check since startup. This is the evidence needed to resolve their alerts,
+    /// since a restarted node may simply not have noticed a problem yet.
     pub(crate) ruled_out: Vec<Subject>,
 
     /// Whether this process has started from a restored backup.
@@ -166,7 +167,7 @@ pub struct Observations {
     /// True if all peers, or this node's operator, have confirmed that the restored key shares are still the cluster's current ones.
     pub are_shares_confirmed: bool,
     /// After a restore from a backup, the peers that have not confirmed that this node's key shares are still current. `Some` only if the
-    /// operator must confirm this manually instead.
+    /// node cannot rely on its peers for that confirmation, and needs it from the operator.
     pub unconfirming_peers: Option<Vec<(PeerIndex, PeerLock)>>,
     /// True if more than f peers show that this node's key shares have been replaced.
     pub are_shares_replaced: bool,
@@ -186,14 +187,16 @@ pub struct Observations {
     pub proposer_config: crate::facts::ProposerConfigState,
     /// Describes what will happen to this node's old key shares. For display only.
     pub old_shares: Option<String>,
-    /// Describes which peers store this node's share bundle, or a restored node's progress in fetching it. For display only.
+    /// A message about the encrypted copy of this node's key shares that peers store. It lists those peers or, after a restore, shows the
+    /// progress of fetching the copy. For display only.
     pub recovery: Option<String>,
     /// The suggested changes of the cluster, the oldest first.
     pub changes: Vec<Change>,
 
     /// The status of each validator, in lock order. Empty until a beacon node has responded.
     pub validators: Arc<Vec<ValidatorSummary>>,
-    /// The first epoch after the last upcoming sync committee period that is known to include one of the cluster's validators.
+    /// The epoch at which the validators' known sync committee duties end. This is the first epoch after the last upcoming period that
+    /// includes one of the validators.
     pub sync_membership_end: Option<Epoch>,
     /// The exits that operators have signed.
     pub exits: Exits,

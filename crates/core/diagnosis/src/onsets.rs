@@ -24,7 +24,7 @@ impl Onsets {
         self.0 = problems.iter().map(|finding| (problem(finding), self.of(finding, now))).collect();
     }
 
-    /// When this problem was first seen, or `now` if it is newer than the last update.
+    /// Returns when the problem in `finding` was first seen, or `now` if `update` has not recorded that problem yet.
     pub(crate) fn of(&self, finding: &Finding, now: u64) -> u64 {
         let wanted = problem(finding);
         self.0.iter().find(|(known, _)| *known == wanted).map_or(now, |(_, since)| *since)

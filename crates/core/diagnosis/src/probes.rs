@@ -44,7 +44,7 @@ pub struct Probes {
     pub builders: Builders,
     /// This node's P2P port.
     pub port: Port,
-    /// The node's cluster membership, with the probes that only apply to members.
+    /// Whether the node belongs to a cluster. If it does, this also holds the results of the checks that need a cluster.
     pub cluster: Cluster,
 }
 
@@ -120,8 +120,8 @@ impl Probes {
     }
 }
 
-/// Sets `is_symptom` on redundant Gloas findings, so that each readiness gap is shown once. The probes and the running node report the same
-/// gaps. The summary finding is redundant too if any gap is listed, because it only gives their number.
+/// Hides duplicate findings about Gloas readiness, by setting `is_symptom` on them. The probes of `phalanx check` and the running node
+/// report the same problems. The summary line is hidden too if any problem is listed, because it only gives their number.
 fn mark_gloas_duplicates(findings: &mut [Finding]) {
     let (summaries, gaps): (Vec<_>, Vec<_>) =
         findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);

@@ -17,8 +17,9 @@ use crate::status::NodeState;
 /// A block built within this time never counts as slow, however short a test chain's slots are.
 const SLOW_BUILD_MS: i64 = 2_000;
 
-/// For how many slots from a duty's slot this node must have a working view of the chain or its peers to know the duty's outcome. The node
-/// looks for the duty in the next two blocks, and needs two more slots to detect that its beacon nodes have failed.
+/// How many slots this node must observe, starting at a duty's slot, to know the duty's outcome. It needs a working view of the chain or
+/// its peers throughout. The node looks for the duty in the next two blocks, and needs two more slots to detect that its beacon nodes have
+/// failed.
 const OBSERVED_SLOTS: u64 = 4;
 
 const BLOCK: Work = Work::Duty(DutyKind::Proposer);
@@ -52,8 +53,8 @@ impl Review<'_> {
         self.nodes.all.get(position).is_some_and(|node| node.state == NodeState::Able)
     }
 
-    /// Records the current slot as part of an outage if enough nodes are connected but too few can sign. Connection state alone would miss
-    /// the start and the end of an outage.
+    /// Records the current slot as part of an outage if enough nodes are connected but too few can sign. Connections alone understate an
+    /// outage: a node can stop responding before it disconnects, and may still be starting after it reconnects.
     fn note_outage(&mut self) {
         let Nodes { able, starting, has_quorum, .. } = self.nodes;
         let needed = self.facts.needed;
@@ -244,8 +245,8 @@ impl Review<'_> {
         }
     }
 
-    /// Updates the result of the latest block proposal from the node's record of on-chain rewards, because the chain is authoritative on
-    /// whether a block was missed.
+    /// Updates the recorded result of the latest block proposal to match the chain, which is authoritative on whether a block was missed.
+    /// The chain's result comes from the node's rewards accounting.
     fn follow_accounts(&mut self) {
         let Some(block) = self.observed.latest_booked_block.clone() else { return };
         let attempts = &mut self.observed.attempts;
@@ -278,8 +279,8 @@ impl Review<'_> {
         });
     }
 
-    /// Clears a peer's recorded failures to sign, up to the slot that the peer reports as fixed. A peer cannot clear other faults in this
-    /// way, or it could hide that it diverted a block's fees.
+    /// Clears a peer's past signing failures once the peer reports that it has fixed them. The report names the last slot that it covers. A
+    /// peer cannot clear other faults in this way, or it could hide that it diverted a block's fees.
     fn follow_peers(&mut self) {
         for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
             let Some(slot) = self.observed.peers.get(peer).and_then(|report| report.repaired_slot) else {

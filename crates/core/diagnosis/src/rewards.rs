@@ -1,34 +1,38 @@
-//! Detects when recent attestations earn too little of their possible reward. It counts duties, so the same rule works for one validator
-//! and for a thousand.
+//! Detects when recent attestations earn too little of their possible reward. Thresholds are measured in attestations rather than time, so
+//! the same rule works for one validator and for a thousand.
 //!
-//! The rule is a cumulative sum (Page, 1954). A *stretch* starts with an epoch that loses more than usual, and accumulates the losses above
-//! the usual rate. A large loss therefore shows within a few duties, and a small one within a day.
+//! The rule is a cumulative sum (CUSUM; Page, 1954). An epoch that loses more than usual starts a *stretch*. Over that stretch, the losses
+//! above the usual rate are added up and compared with a threshold. A large loss therefore shows within a few duties, and a small one
+//! within a day.
 
 use eth::Epoch;
 
-/// The number of recent epochs that are assessed: two days on mainnet.
+/// The number of recent epochs that are checked for low attestation rewards: two days on mainnet.
 pub const ASSESSED_EPOCHS: u64 = 450;
 
-/// One attestation's full reward. Losses are measured in thousandths of this reward, so a missed attestation with its penalties is a loss
-/// of 1,740.
+/// One attestation's full reward. Losses are measured in thousandths of this reward. A missed attestation is a loss of 1,740: the reward of
+/// 1,000, plus 740 in penalties.
 const WHOLE: i64 = 1_000;
 
 /// The average loss per attestation that counts as normal, in thousandths of its reward.
 const USUAL_LOSS: i64 = 40;
 
-/// The excess loss above which a stretch of poor epochs is reported, in thousandths of an attestation's reward. The excess is the total
-/// loss beyond `USUAL_LOSS` per attestation.
+/// The threshold for reporting low rewards, in thousandths of an attestation's reward. It applies to the accumulated loss beyond
+/// `USUAL_LOSS` per attestation.
 ///
 /// The two worst epochs are not counted, because one incident can span two epochs, whatever the number of validators. A single validator
-/// reaches this limit with five missed attestations.
+/// reaches this threshold with five missed attestations.
 const POOR_EXCESS: i64 = 4 * WHOLE;
 
-/// One condition for a stretch of poor epochs to count as recovered: the latest run of good epochs must be at least this many times the
-/// average spacing of the poor ones.
+/// Sets how many good epochs in a row are needed before low rewards count as recovered. If every nth epoch was poor on average, it takes n
+/// times this many. `RECOVERY` is the other condition.
 const GAP_FACTOR: usize = 3;
 
-/// One condition for a stretch of poor epochs to count as recovered: later attestations must have saved this much, compared with the
-/// stretch's average loss. Their own losses count threefold. The unit is thousandths of an attestation's reward.
+/// The score that is needed before low rewards count as recovered, in thousandths of an attestation's reward. `GAP_FACTOR` is the other
+/// condition.
+///
+/// Each attestation adds the average loss since the rewards dropped, minus three times its own loss. So the score rises only while losses
+/// are below a third of that average.
 const RECOVERY: i64 = 10 * WHOLE;
 
 /// The cap on an epoch's weight in the loss statistics, in attestations. Attestations in the same slot succeed or fail together, so an
@@ -62,15 +66,15 @@ pub struct Earning {
     pub epochs: usize,
     /// Set while the attestations keep earning too little.
     pub shortfall: Option<Shortfall>,
-    /// The lasting loss of rewards, if any, when an outage in the latest epochs counts as only one lost epoch. The reward data lags, so
-    /// `shortfall` would treat an outage that has just ended as ongoing.
+    /// Like `shortfall`, but assumes that an outage in the latest epochs is over, and counts it as a single lost epoch. The reward data
+    /// lags, so `shortfall` would treat an outage that has just ended as ongoing.
     pub shortfall_after_stop: Option<Shortfall>,
 }
 
 /// A lasting loss of rewards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortfall {
-    /// The number of attestations since the shortfall started.
+    /// The number of attestations since the rewards started to fall short.
     pub attestations: u64,
     /// The percentage of the rewards that was lost, capped at 100 even if penalties exceed that.
     pub lost_percent: i64,
@@ -84,7 +88,7 @@ struct Stretch {
     epochs: usize,
     poor_epochs: usize,
     good_epochs_in_a_row: usize,
-    /// How far the loss exceeded the usual rate in each of the two worst epochs, smaller first.
+    /// The reward loss beyond `USUAL_LOSS` in each of the two worst epochs, smaller first. In thousandths of an attestation's reward.
     worst_excesses: [i64; 2],
     spared: i64,
     is_poor: bool,

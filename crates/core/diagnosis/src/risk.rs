@@ -27,7 +27,8 @@ pub enum Risk {
     OtherClient,
     /// The chain contains a block from one of the validators that the cluster never agreed on.
     ForeignBlock,
-    /// A second node with this node's key was started later than this one.
+    /// A second node is running with this node's identity key, and this node is the older of the two. The newer one reports itself as not
+    /// ready instead.
     SecondNode,
     /// Two nodes run with this peer's key.
     PeerRunsTwice(usize),
@@ -50,10 +51,11 @@ pub enum Risk {
 pub enum StoredFile {
     /// The record of the slashed validators that made the node stop signing for all validators (the slashing brake).
     Brake,
-    /// The record of what the peers have signed. It is written every epoch, so it also reveals an unwritable directory.
+    /// The file that records what the peers have signed. It is written every epoch, so a failure to write it also reveals an unwritable
+    /// data directory.
     Watermarks,
     /// The suggested changes, and the operators' responses to them.
     Suggestions,
-    /// The changed fee recipients.
+    /// The file of fee recipient changes that override the addresses in the cluster lock.
     FeeRecipients,
 }

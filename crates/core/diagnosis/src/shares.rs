@@ -27,8 +27,8 @@ pub struct SharesFacts {
     /// Where the operator should put a copy of the new cluster lock, taken from another operator, if this node did not get that lock
     /// itself.
     pub finished_lock: String,
-    /// For how many seconds the node has been trying to fetch its new key shares from peers, which equals its uptime. `None` unless the
-    /// node was restored from a backup and can decrypt the encrypted share bundle that peers store for it.
+    /// For how many seconds the node has been trying to fetch its new key shares from peers. Fetching begins at startup, so this is the
+    /// node's uptime. Set only after a restore from a backup, and only if the node can decrypt the copy of its shares that peers store.
     pub fetching_for_s: Option<u64>,
     /// Whether this operator has ever abandoned a ceremony.
     pub has_abandoned: bool,
@@ -65,7 +65,7 @@ impl NextLockFailure {
 pub struct SharesMessage {
     /// What has happened to the key shares, when they expire, and what the operator should do.
     pub advice: Advice,
-    /// How urgently the operator must act before the key shares expire. Once they have expired, the node's readiness reports the problem
+    /// How urgently the operator must act. Applies only until the key shares expire. After that, the node reports itself as not ready
     /// instead.
     pub urgency: Urgency,
 }

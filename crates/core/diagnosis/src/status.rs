@@ -17,7 +17,8 @@ pub(crate) use self::verdict::node_count;
 pub use self::verdict::{ClusterState, Finding, Level, Margin, NodeState, NodeVerdict, Verdict};
 pub use crate::step::ChangeKind;
 
-/// A node that is waiting for its key shares to become active has no status yet, and serves only a headline at this path.
+/// The HTTP path at which a node serves a one-line status while it waits for its key shares to become active. Such a node has no full
+/// status yet.
 pub const STARTING_PATH: &str = "/starting";
 
 /// The status of a running node, as served at `/status.json`.
@@ -51,10 +52,11 @@ pub struct NodeStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "former_shares")]
     pub old_shares: Option<String>,
-    /// A message about which peers store this node's share bundle, or about a restored node's progress in fetching it.
+    /// A message about the encrypted copy of this node's key shares that peers store. It lists those peers or, after a restore, shows the
+    /// progress of fetching the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
-    /// The builder that most recently missed a promised payment and is still trusted.
+    /// The latest builder that paid less than its bid promised, if the cluster still accepts that builder's promises.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub promise_broken_by: Option<String>,
     /// All nodes, including this one, in operator order.
@@ -152,13 +154,13 @@ pub struct Change {
     pub kind: ChangeKind,
     /// A short description of the change.
     pub title: String,
-    /// The suggestion's full hash. A response that is given without an interactive prompt identifies the suggestion by this hash.
+    /// The full hash of the suggested change. An operator who approves or rejects the change non-interactively identifies it by this hash.
     pub hash: String,
     /// A full description of the change. Empty once the suggestion is closed.
     pub details: Vec<String>,
     /// The operator who suggested the change.
     pub author: String,
-    /// The suggestion's progress, as a phrase that can follow the title.
+    /// The progress of the suggested change, as a phrase to display after `title`.
     pub state: String,
     /// What the suggestion is waiting for, in machine-readable form.
     pub stage: ChangeStage,
@@ -182,7 +184,7 @@ pub struct Change {
 pub enum ChangeStage {
     /// The suggestion needs more approvals.
     Approvals,
-    /// The suggestion's author still has to collect the exit files.
+    /// The operators have approved an exit, and the operator who suggested it has yet to collect the files with the signed exits.
     Collection,
     /// The suggestion is not waiting for anyone, or the node runs release 0.6.0 or earlier, which does not report the stage.
     #[default]
@@ -210,11 +212,12 @@ pub struct Peer {
     pub is_switching: bool,
     /// The number of recent duties that the peer signed.
     pub signed: usize,
-    /// The number of recent duties that any node signed.
+    /// The number of recent duties that the peer was expected to sign, meaning those that at least one node signed.
     pub expected: usize,
     /// The number of recent duties that the peer signed late.
     pub late: usize,
-    /// Set if the peer is disconnected, or if it missed or was late for more than a quarter of the duties.
+    /// A description of the peer's problem. Set if the peer is disconnected, or if it missed or was late for more than a quarter of the
+    /// duties.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "trouble")]
     pub problem: Option<String>,
@@ -232,7 +235,8 @@ pub struct Peer {
     pub has_backup: Option<bool>,
 }
 
-/// The protocol that the cluster's nodes use with each other, and the nodes that force a slower protocol or full blocks on the cluster.
+/// The protocol that the cluster's nodes use with each other. Also lists the nodes that slow the cluster down, by needing Charon's protocol
+/// or unblinded blocks.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Protocol {
@@ -242,7 +246,7 @@ pub struct Protocol {
     pub old_peers: Vec<String>,
     /// The nodes whose validator clients sign only full blocks.
     pub full_block_nodes: Vec<String>,
-    /// A human-readable description of the protocol in use, with advice.
+    /// A human-readable description of the node-to-node protocol in use (fast or Charon's), with advice.
     pub lines: Vec<String>,
 }
 
@@ -309,10 +313,10 @@ pub struct Exposure {
     pub harm: Harm,
     /// The operators whose clients are not all known.
     pub unknown: Vec<String>,
-    /// True if a node cannot attest because it requires two different clients per layer to agree on checkpoints (the two-client rule), and
-    /// the cluster has no second client.
+    /// True if a node cannot attest because it enforces the two-client rule, and the cluster has no second client. That rule requires two
+    /// different consensus clients and two different execution clients to agree on the checkpoints.
     pub lacks_second_client: bool,
-    /// A human-readable description of the exposure, with advice.
+    /// A human-readable description of what a bug in a single client could do to the cluster, with advice.
     pub lines: Vec<String>,
 }
 
@@ -349,7 +353,7 @@ pub struct Outlook {
     /// earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<Restart>,
-    /// A human-readable version of the outlook, for the dashboard and the terminal.
+    /// A human-readable description of the upcoming duties and of when a restart is safe, for the dashboard and the terminal.
     pub lines: Vec<String>,
 }
 
@@ -357,7 +361,7 @@ pub struct Outlook {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Restart {
-    /// The other nodes keep signing.
+    /// The cluster survives the restart, because the other nodes keep signing.
     Survived,
     /// Restarting this node always stops the cluster, even if all other nodes are online. The best time to restart is between two duties.
     AlwaysStops,
@@ -423,7 +427,7 @@ pub struct DutyStatus {
     /// The help text for each reason code.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reasons: BTreeMap<String, String>,
-    /// The consensus leader's node name, if the duty was missed because the leader did not publish.
+    /// The consensus leader's node name, if the duty was missed because the leader did not publish the decided block or send its payload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_leader: Option<String>,
     /// The operator of `failed_leader`, formatted for display.

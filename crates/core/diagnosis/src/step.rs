@@ -11,7 +11,7 @@ use crate::readiness::Readiness;
 /// The advice for an operator during a chain split.
 pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-splits.md before changing anything.";
 
-/// The kinds of suggestions that a finding can advise.
+/// The kinds of cluster change that a finding can advise the operator to suggest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeKind {
@@ -45,7 +45,7 @@ pub enum Step {
     },
     /// Find out why a beacon node returns no usable responses.
     RelieveBeaconNode,
-    /// Get an execution client to verify blocks.
+    /// Make sure that the execution client is running and synced, so that it can verify blocks.
     RepairExecutionClient,
     /// Find out which side of a chain split is right.
     SettleSplit,
@@ -88,7 +88,7 @@ pub enum Step {
     AwaitFinality,
     /// Acknowledge the slashing of these validators.
     ReleaseBrake(String),
-    /// Run `phalanx report` to see the cause of each loss.
+    /// Run `phalanx report` to see the cause of each loss of rewards.
     ReadReport,
     /// Fix whatever keeps the node from being ready.
     BecomeReady(Readiness),
@@ -98,7 +98,7 @@ pub enum Step {
     Suggest(ChangeKind, String),
     /// A free-text step that no code matches on.
     Described(String),
-    /// The finding was read from JSON, which contains only the step's text.
+    /// The step is unknown, because the finding was deserialized from JSON. The JSON has only the step's text, not this enum.
     #[default]
     Unreported,
 }

@@ -67,7 +67,7 @@ impl Stage {
 pub struct NextStage {
     /// The stage that the validator will reach.
     pub stage: Stage,
-    /// When the stage is expected, in Unix seconds. `None` if unknown.
+    /// When the validator is expected to reach `stage`, in Unix seconds. `None` if unknown.
     pub time: Option<u64>,
     /// Whether the chain has fixed the time. Otherwise it is an estimate.
     pub is_fixed: bool,

@@ -37,7 +37,8 @@ pub(crate) struct Announcements {
     own: BTreeMap<Topic, OwnAnnouncement>,
 }
 
-/// One of our announcements, with the signatures collected for it so far.
+/// A message that this node wants to broadcast, with the operators' signatures collected so far. Peers accept a broadcast only if every
+/// operator has signed it.
 #[derive(Debug)]
 struct OwnAnnouncement {
     announcement: EncodedAnnouncement,
@@ -47,14 +48,14 @@ struct OwnAnnouncement {
 }
 
 impl Announcements {
-    /// Requests that the caller encode one of our announcements. The caller then passes the encoding to [`Self::begin`], which collects
-    /// endorsements.
+    /// Takes the first step of broadcasting `content`: asks the caller to serialize it. The caller then passes the bytes to
+    /// [`Self::begin`], which collects every operator's signature of them.
     pub(crate) fn begin_broadcast(&mut self, content: Announcement, out: &mut Vec<Output>) {
         self.drafts.insert(content.topic(), content.clone());
         out.push(Output::Encode(content));
     }
 
-    /// Our announcements that are being encoded.
+    /// Returns this node's broadcast messages that the caller has been asked to serialize, but has not returned yet.
     pub(crate) fn drafts(&self) -> impl Iterator<Item = &Announcement> {
         self.drafts.values()
     }
@@ -154,7 +155,7 @@ impl Announcements {
         }
     }
 
-    /// Finds our first announcement that not all peers have signed yet, and returns the peers whose signatures are missing.
+    /// Finds this node's first broadcast message that not all peers have signed yet, and returns the peers whose signatures are missing.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         let Some(incomplete) = self.own.values().find(|own| own.fully_endorsed.is_none()) else {
             return Vec::new();

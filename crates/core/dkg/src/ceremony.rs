@@ -23,7 +23,8 @@ pub use stage::{Stage, Waiting};
 
 /// Returns true if the output is part of ending the ceremony, whether in success or failure.
 ///
-/// A journal replay keeps only these outputs. [`Ceremony::resume`] then recreates whatever else is still due.
+/// When the journal is replayed after a restart, all other outputs are discarded. [`Ceremony::resume`] then emits the ceremony's pending
+/// requests again.
 pub fn is_final_output(output: &Output) -> bool {
     matches!(output, Output::WithdrawHandover | Output::Finished | Output::Failed(_))
 }
@@ -116,11 +117,11 @@ impl Ceremony {
         }
     }
 
-    /// Prepares the outputs after a restart. On entry, `out` holds the outputs of the replayed journal. On return, `out` holds the outputs
-    /// that are still due.
+    /// Prepares the outputs after a restart. On entry, `out` holds the outputs from replaying the journal. On return, it holds the outputs
+    /// that the caller must execute.
     ///
-    /// A replayed output is kept only if it ends the ceremony (see [`is_final_output`]). Any request that the caller has not responded to
-    /// is added again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
+    /// A replayed output is kept only if it ends the ceremony (see [`is_final_output`]). Requests that still await the caller's response
+    /// are added again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_final_output);
         // Report this node's stage to the peers. Even if this node has finished, a peer may still be waiting for that report.
@@ -308,8 +309,8 @@ impl Ceremony {
         }
     }
 
-    /// Returns operators whose signatures are still missing in this stage. The list may be incomplete, but is empty only if none are
-    /// missing.
+    /// Returns operators whose signatures are still missing in this stage. The list may not name all of them, but an empty list means that
+    /// no signature is missing.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();

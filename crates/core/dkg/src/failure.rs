@@ -37,14 +37,14 @@ pub enum Cause {
          must start over"
     )]
     Equivocation(Topic),
-    /// The operator's signature of our announcement is invalid.
+    /// The operator was asked to sign one of this node's broadcast messages, and returned an invalid signature.
     #[error("its endorsement of our {0} has an invalid signature")]
     Endorsement(Topic),
-    /// The operator sent an announcement that not all operators have signed.
+    /// The operator broadcast a message without the required signatures of all operators.
     #[error("it announced {0} that not all operators endorsed")]
     NotEndorsed(Topic),
-    /// An announcement carries this node's endorsement, but this node does not remember giving it. Either the sender is lying, or this node
-    /// has lost the journal of an earlier attempt. In both cases, all operators have to start over.
+    /// A broadcast message carries this node's signature, but this node does not remember signing it. Either the sender is lying, or this
+    /// node has lost the journal of an earlier attempt. In both cases, all operators have to start over.
     #[error(
         "it announced {0} from an earlier attempt: it is malicious, or this node restarted without its journal, in which case all \
          operators must start over"
@@ -85,8 +85,8 @@ pub enum Cause {
     /// The message is not validly signed with the operator's ephemeral key for this ceremony.
     #[error("its message is not signed with its DKG key")]
     Unsigned,
-    /// The operator sent a forbidden message. Usually the message claims a different sender, or names an operator that does not take part.
-    /// The message may also be forbidden for the operator's role, or the operator may have sent too many messages.
+    /// The operator sent a message that it is not allowed to send. Usually the message claims a different sender, or names an operator that
+    /// does not take part. This cause also covers a message that does not fit the operator's role, and too many messages.
     #[error("its message claims to be from other operators, or refers to operators who are not taking part")]
     OperatorIndex,
     /// The operator sent two different messages of the same kind for one validator.
@@ -129,13 +129,14 @@ pub enum Cause {
     /// The operator's node signature does not verify against our lock hash.
     #[error("its node signed a different cluster lock")]
     NodeSignature,
-    /// The operators agreed on a last epoch for the old key shares, but the shares have already signed in a later epoch. Either the
-    /// ceremony ran past the agreed epoch, or too many operators falsely reported a low epoch.
+    /// The operators agreed on a last epoch for the old key shares, but the shares have already signed in a later epoch. That last epoch is
+    /// derived from each operator's report of how far it has signed. So either the ceremony ran past the agreed epoch, or too many
+    /// operators reported too low an epoch.
     #[error(
         "the old key shares should have expired after epoch {last}, but signed up to epoch {signed}: start over"
     )]
     HandoverTooLate {
-        /// The last epoch that was agreed on.
+        /// The agreed last epoch in which the old key shares may sign.
         last: Epoch,
         /// The latest epoch in which the old shares have signed.
         signed: Epoch,
@@ -146,7 +147,7 @@ pub enum Cause {
     /// A peer aborted the ceremony, with this reason.
     #[error("it aborted the key ceremony: {0}")]
     GaveUp(String),
-    /// The result is invalid, and no operator is known to be at fault.
+    /// The ceremony's result is invalid, and no operator is known to be at fault.
     #[error("the result is invalid: {0}")]
     Result(String),
 }

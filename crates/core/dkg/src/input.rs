@@ -25,16 +25,16 @@ pub enum Input {
     },
     /// This node's announcement, encoded: the response to [`Output::Encode`](crate::Output::Encode).
     Encoded(EncodedAnnouncement),
-    /// A peer requests an endorsement of its announcement.
+    /// A peer asks this node to sign (endorse) a message that the peer wants to broadcast.
     Endorse {
         /// The peer that requests the endorsement.
         from: PeerIndex,
         /// The peer's announcement.
         announcement: EncodedAnnouncement,
-        /// Identifies the request in the response.
+        /// Identifies the peer's request. `Output::Endorse` returns this ID together with this node's signature.
         request_id: RequestId,
     },
-    /// A peer has endorsed this node's announcement.
+    /// A peer has signed (endorsed) a message that this node wants to broadcast.
     Endorsement {
         /// The peer that signed the announcement.
         by: PeerIndex,
@@ -47,7 +47,7 @@ pub enum Input {
     Announced {
         /// The peer that sent the announcement.
         from: PeerIndex,
-        /// The peer's announcement.
+        /// The message that the peer broadcast, with every operator's signature.
         announcement: EndorsedAnnouncement,
     },
     /// A dealer's shares for this node.
@@ -61,7 +61,7 @@ pub enum Input {
     Pedersen {
         /// The peer that sent the message.
         from: PeerIndex,
-        /// The message, which is the same for all peers.
+        /// The message. Its sender broadcasts the same content to every peer.
         message: PedersenMessage,
     },
     /// A peer sent the partial signatures from its key shares.
@@ -85,8 +85,8 @@ pub enum Input {
         /// The reason that the peer gave.
         why: String,
     },
-    /// The response to [`Output::RequestSignedUpTo`](crate::Output::RequestSignedUpTo). The value is the higher of two epochs: the current epoch,
-    /// and the latest epoch in the old shares' ledger.
+    /// The response to [`Output::RequestSignedUpTo`](crate::Output::RequestSignedUpTo): the last epoch in which this node's old key shares
+    /// may have signed. This is the current epoch, or the latest epoch in their slashing protection database if that is higher.
     SignedUpTo(Epoch),
     /// The ledger has durably stored the last epoch in which the old key shares may sign. This is the response to
     /// [`Output::PromiseHandover`](crate::Output::PromiseHandover).

@@ -31,8 +31,8 @@ pub enum Topic {
     NodeSignature,
     /// Pedersen: the operator's ephemeral key.
     PedersenKeys,
-    /// An operator's report of the last epoch in which its old shares may have signed. Charon does not support this topic, so Charon nodes
-    /// never receive a request to endorse it.
+    /// In a resharing, an operator's report of the last epoch in which its old key shares may have signed. Charon does not support this
+    /// topic, so Charon nodes are never asked to sign such a broadcast.
     SignedUpTo,
 }
 
@@ -103,7 +103,7 @@ pub struct EncodedAnnouncement {
     pub wire: Arc<[u8]>,
 }
 
-/// An announcement with the signatures of all operators, ordered by the operators' indices.
+/// A ceremony broadcast message with the signatures of all operators, ordered by the operators' indices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndorsedAnnouncement {
     /// The announcement that the operators signed.
@@ -130,7 +130,7 @@ impl fmt::Debug for Share {
 /// The kinds of message that are signed with the key shares during a ceremony.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SignedObject {
-    /// The deposits of one amount. The number is the amount's index in the ascending list of amounts.
+    /// The new validators' deposit messages for one amount. The number is an index into the cluster's deposit amounts, in ascending order.
     Deposits(u8),
     /// The validators' builder registrations.
     Registrations,

@@ -21,7 +21,8 @@ pub struct RequestId(pub u64);
 pub enum Output {
     /// Report to all peers that this node has reached this step.
     Step(u64),
-    /// Encode this node's announcement and return it as [`Input::Encoded`](crate::Input::Encoded).
+    /// Serialize a message that this node wants to broadcast, and pass the bytes back to the ceremony as
+    /// [`Input::Encoded`](crate::Input::Encoded).
     Encode(Announcement),
     /// Request a peer's endorsement of this node's announcement.
     RequestEndorsement {
@@ -30,18 +31,18 @@ pub enum Output {
         /// The announcement to be endorsed.
         announcement: EncodedAnnouncement,
     },
-    /// Endorse a peer's announcement.
+    /// Send a peer this node's signature (endorsement) of the message that the peer wants to broadcast.
     Endorse {
-        /// The ID of the peer's request, copied from the input that requested the endorsement.
+        /// The ID of the peer's request for this signature, copied from `Input::Endorse`.
         request_id: RequestId,
         /// This node's signature of the announcement's digest.
         signature: [u8; 65],
     },
-    /// Send this node's announcement with the endorsements of all operators.
+    /// Send this node's broadcast message to one peer, once every operator has signed it.
     Announce {
         /// The peer to send the announcement to.
         to: PeerIndex,
-        /// The announcement, with every operator's signature.
+        /// This node's broadcast message, with every operator's signature.
         announcement: Arc<EndorsedAnnouncement>,
     },
     /// Send a member its secret shares. No other peer may see these shares.
@@ -73,7 +74,8 @@ pub enum Output {
     /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the record is on disk. Respond with
     /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the shares have already signed after this epoch.
     PromiseHandover(Epoch),
-    /// Withdraw the ledger's promise to stop signing, because the ceremony has failed and there will be no new shares.
+    /// Undo `PromiseHandover`, so that the ledger lets the old key shares keep signing. The ceremony has failed, and there will be no new
+    /// shares.
     WithdrawHandover,
     /// Write the result to disk atomically, and respond with [`Input::Stored`](crate::Input::Stored).
     Store(Box<CeremonyResult>),

@@ -42,7 +42,7 @@ pub(crate) enum Purpose {
     Reshare(Box<OldCluster>),
 }
 
-/// The running cluster, and what the ceremony changes.
+/// The existing cluster that a ceremony modifies: its current lock and keys, plus the new definition and the joining operators.
 #[derive(Clone, Debug)]
 pub(crate) struct OldCluster {
     pub(crate) lock: Lock,

@@ -58,8 +58,9 @@ impl Signatures {
     /// Stores a peer's partial signatures.
     ///
     /// Decompressing signatures is slow, so it is normally done only for the `threshold` operators that `is_in_quorum` selects. The other
-    /// signatures are decoded later, by interpolation where possible. Once this node has signed, it is just waiting for its peers, so it
-    /// decompresses the selected operators' signatures as they arrive.
+    /// operators' signatures are later recomputed from those by interpolation, where possible.
+    ///
+    /// Once this node has signed, it is idle, so it decompresses the selected signatures as they arrive.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();

@@ -33,11 +33,11 @@ const BACKOFF: Backoff = Backoff::between_ms(250, 1_000);
 const LATE_RETRY_DELAY_MS: i64 = 8_000;
 
 /// How long after the start of the slot a node waits for its own block, to compare it with the leader's. A beacon node may wait a full
-/// second for builders before it builds. From Gloas on, this leaves another second until attestations are due.
+/// second for builders before it builds. From Gloas on, attestations are due three seconds into the slot, one second after this timeout.
 const OWN_BLOCK_TIMEOUT_MS: i64 = 2_000;
 
-/// Replaces `OWN_BLOCK_TIMEOUT_MS` once a request for the node's own block has failed. This shorter wait leaves half a second of the first
-/// round.
+/// How long after the start of the slot a node waits for its own block, once a request for that block has failed. This is shorter than
+/// `OWN_BLOCK_TIMEOUT_MS`, so that half a second of the first consensus round is left for voting.
 const FAILED_BLOCK_TIMEOUT_MS: i64 = 1_000;
 
 /// This node's consensus state for one duty.
@@ -47,7 +47,7 @@ pub(crate) struct Agreement {
     pub(crate) role: Role,
     pub(crate) started: Option<Time>,
     pub(crate) round: Round,
-    /// The peers that have had their turn as leader, meaning a round with enough time to propose. Includes the current round.
+    /// The peers that have led a round with enough time to propose. The current round's leader can be among them.
     turns: BTreeSet<PeerIndex>,
     /// The latest round for which each peer has sent a ROUND_CHANGE.
     round_changes: BTreeMap<PeerIndex, Round>,
@@ -55,19 +55,21 @@ pub(crate) struct Agreement {
     /// When to check whether peers have already signed a value, which would show that they have decided it.
     pub(crate) follow_at: Option<Time>,
     pub(crate) own: OwnView,
-    /// Why slashing protection rejected a value for every validator in it. Cleared when slashing protection accepts another value.
+    /// The reason why slashing protection rejected a proposed value. Set only if none of the value's validators may sign it. Cleared when
+    /// slashing protection accepts another value.
     pub(crate) refused: Option<(Reason, Rejection)>,
     pub(crate) values: ValueStore,
     pub(crate) requests: ValueRequests,
     pub(crate) round_timeout: RoundTimeout,
-    /// The hash of this node's own value, if the node put it to the vote in a leaderless first round.
+    /// The hash of this node's own value, if the node sent a PREPARE for it in round 1 without waiting for a leader's proposal.
     pub(crate) own_vote: Option<Hash>,
     /// True if this node sent a consensus message before it had every value that the message refers to. Peers that speak only Charon's
     /// protocol did not get that message, so it must be resent to them.
     pub(crate) owes_old_peers: bool,
     /// Whether nodes may skip a round before its timer expires. If so, a high round number does not imply that much time has passed.
     may_skip: bool,
-    /// When to validate the pending values again, because the relaxed validation rules start in the middle of a round.
+    /// When to validate the pending values again. At this time, which can fall in the middle of a round, validation starts to tolerate
+    /// honest differences between beacon nodes.
     pub(crate) relax_at: Option<Time>,
     /// The time until which a validator client waits for the duty.
     respond_by: Time,
@@ -86,7 +88,8 @@ pub(crate) struct OwnView {
     pub(crate) positions: BTreeMap<Root, BlockPosition>,
     /// The properties of the local beacon node's block, against which a leader's block is compared.
     pub(crate) block: Option<OwnBlock>,
-    /// The value of each block's bid according to this node's builder list, keyed by block root.
+    /// The value of each block's builder bid, keyed by block root. A promised payment counts only as far as this node's builder list trusts
+    /// the builder.
     pub(crate) bids_gwei: BTreeMap<Root, u64>,
     /// The execution payload to which each local beacon node's head block has committed (Gloas), keyed by the head's root.
     pub(crate) head_payloads: BTreeMap<Root, HeadPayload>,
@@ -94,10 +97,11 @@ pub(crate) struct OwnView {
     pub(crate) compare_at: Option<Time>,
     /// Why this node rejected the local beacon node's latest value.
     pub(crate) refused: Option<Reason>,
-    /// The consensus round and the time at which the beacon node first returned payload attestation data that can no longer change. This
-    /// may happen several rounds into the duty.
+    /// For a payload attestation: the consensus round and time at which the beacon node's data first became final. This may happen several
+    /// rounds into the duty.
     pub(crate) votes_since: Option<(Round, Time)>,
-    /// When this node's first request to its beacon node for the duty's value succeeded, failed or reached `overdue_at`.
+    /// When this node stopped waiting for its beacon node's first response with the data to sign. The request either succeeded, failed or
+    /// became overdue.
     pub(crate) responded_at: Option<Time>,
     /// The time to which the block request was postponed, because this node's clock is fast.
     pub(crate) postponed_to: Option<Time>,
@@ -108,7 +112,8 @@ pub(crate) struct OwnView {
     /// The latest request for aggregates or sync contributions. It is kept to detect whether more validators were selected as aggregators
     /// while the request was in flight.
     pub(crate) requested: Option<Fetch>,
-    /// An earlier response that is missing some aggregators. It is proposed if the request for all of them fails or is overdue.
+    /// A response with aggregates for only some aggregators, because more were selected while it was being fetched. It is proposed if the
+    /// repeated request, which covers all aggregators, fails or is overdue.
     pub(crate) incomplete: Option<(Value, FetchInfo)>,
     /// The state of the requests for this duty's value, when several beacon nodes are queried.
     pub(crate) fan_out: FanOut,
@@ -116,8 +121,8 @@ pub(crate) struct OwnView {
     pub(crate) retry_at: Option<Time>,
     /// The number of failed requests since the last update from the beacon node.
     failures: u32,
-    /// True if the latest beacon node request for the duty's value failed after the validator client had stopped waiting for the duty.
-    /// Retries then use a fixed delay instead of the backoff.
+    /// True if the latest beacon node request failed when the validator client was no longer waiting for this duty. Retries then use a long
+    /// fixed delay instead of the backoff, to spare a struggling beacon node.
     is_late: bool,
 }
 
@@ -127,8 +132,8 @@ impl OwnView {
         self.responded_at.is_some() && self.value.is_none()
     }
 
-    /// Whether this node postponed its block request, and has no block yet. A node postpones the request if its clock is ahead, so that the
-    /// slot has not started for a quorum of nodes.
+    /// Whether this node postponed its block request, and has no block yet. A node whose clock is fast postpones the request until the slot
+    /// is about to start for a quorum of nodes.
     pub(crate) fn awaits_postponed_block(&self) -> bool {
         self.postponed_to.is_some() && self.value.is_none()
     }
@@ -186,7 +191,8 @@ impl Agreement {
         self.count_turn_if_open(now);
     }
 
-    /// Records a peer's ROUND_CHANGE. Returns true if this raises the number of distinct leaders that have had a chance to propose.
+    /// Records a peer's ROUND_CHANGE. If that completes a quorum in the current round, the round's leader may count as having had a chance
+    /// to propose. Returns true if this adds a leader that had not been counted before.
     fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
         if usize::from(peer.0) < self.config.peers {
@@ -198,10 +204,10 @@ impl Agreement {
     }
 
     /// Records that the current round's leader has had a chance to propose, if a quorum has entered the round and enough time is left.
-    /// Validation relaxes once f + 1 leaders have had that chance.
+    /// After f + 1 such leaders, validation may tolerate honest differences between beacon nodes.
     ///
-    /// The timer alone is not enough evidence, because Byzantine peers can withhold a proposal from one node, which then advances through
-    /// rounds alone.
+    /// The timer alone does not show that a leader had this chance. Byzantine peers can withhold a proposal from one node, which then
+    /// advances through rounds alone.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
         let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
@@ -213,13 +219,16 @@ impl Agreement {
         }
     }
 
-    /// Records that the leader of `round` has had its turn: it has either proposed a value, or has enough time left to propose one.
+    /// Records that the leader of `round` was given a fair chance to propose. Either it has proposed a value, or the round started with
+    /// enough time for it to do so.
     pub(crate) fn count_turn(&mut self, round: Round) {
         self.turns.insert(self.config.leader(round));
     }
 
-    /// Records the sender's round, and which nodes support which value in the message and its justification. Returns true if the message
-    /// adds a supporter or a leader's turn. Either can switch a value from strict to relaxed validation (see `is_late`).
+    /// Records the sender's round, and which nodes support which value in the message and its justification.
+    ///
+    /// Returns true if a value has gained a supporter, or another leader has had a chance to propose. Either can make validation start to
+    /// tolerate differences between beacon nodes (see `is_late`).
     pub(crate) fn note_message(&mut self, message: &Message, now: Time) -> bool {
         let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
@@ -227,11 +236,13 @@ impl Agreement {
         has_new_support || is_new_turn
     }
 
-    /// Whether the value is validated under the relaxed rules, which tolerate honest differences between beacon nodes.
+    /// Whether consensus has taken so long that this value's validation may tolerate honest differences between beacon nodes.
     ///
-    /// At least f + 1 rounds and f + 1 seconds must have passed. There must also be evidence that Byzantine peers alone did not cause the
-    /// delay. One kind of evidence is that f + 1 leaders have had a chance to propose, because an honest leader has then failed or is
-    /// leading now. The other is that an honest peer has accepted the value.
+    /// At least f + 1 rounds and f + 1 seconds must have passed. To show that Byzantine peers alone did not cause the delay, one of these
+    /// must also hold:
+    ///
+    /// - f + 1 leaders have had a chance to propose, so an honest leader has failed or is leading now.
+    /// - An honest peer has accepted the value.
     pub(crate) fn is_late(&self, hash: &Hash, now: Time) -> bool {
         let faults = qbft::faults(self.config.peers);
         let first = self.own.votes_since.map_or(Round::FIRST, |(round, _)| round);
@@ -240,8 +251,8 @@ impl Agreement {
             && (self.turns.len() > faults || self.values.is_vouched_for(hash))
     }
 
-    /// Returns the earliest time at which validation may start to tolerate honest differences between beacon nodes. This is when the
-    /// required number of rounds would have expired on the timer, so skipping rounds does not bring it forward. `None` if rounds cannot be
+    /// Returns the earliest time at which validation may tolerate honest differences between beacon nodes. Strict validation lasts for
+    /// `strict_rounds` rounds, and this is their deadline on the timer. So skipping rounds cannot shorten it. `None` if rounds cannot be
     /// skipped.
     fn strict_until(&self) -> Option<Time> {
         if !self.may_skip {
@@ -261,7 +272,7 @@ impl Agreement {
         })
     }
 
-    /// Whether the instance is in round 1, or has skipped to a later round while round 1's deadline has not passed yet.
+    /// Whether the instance is still in round 1. If rounds can be skipped, this stays true until round 1's deadline, even in a later round.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST
             || (self.round_timeout.is_on && now < self.config.timer.deadline(Round::FIRST, false))
@@ -276,8 +287,8 @@ impl Agreement {
         }
     }
 
-    /// Returns the value of a block's bid in Gwei, or `None` if the block has no builder bid. A builder's promised payment is included only
-    /// after this node has looked up in its builder list how much it trusts that builder for.
+    /// Returns the value of a block's bid in Gwei, or `None` if the block has no builder bid. A payment that the builder only promises is
+    /// left out, until this node has checked it against the builder's limit in the builder list.
     pub(crate) fn bid_gwei(&self, proposal: &eth::Proposal) -> Option<u64> {
         self.own.bids_gwei.get(&proposal.block_root()).copied().or(proposal.bid_gwei())
     }
@@ -327,8 +338,8 @@ impl Agreement {
         true
     }
 
-    /// Records that a request to the local beacon node has ended. If this node was waiting for that response to supply a value that peers
-    /// voted for, and the value is still missing, it is requested from peers right away.
+    /// Records that a request to the local beacon node has ended. This node may have delayed asking peers for a missing value, in case the
+    /// beacon node returned the same one. Any such request is sent right away.
     pub(crate) fn note_response(&mut self, duty: Duty, now: Time) {
         self.own.fetching = false;
         self.own.overdue_at = None;

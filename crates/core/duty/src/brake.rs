@@ -19,7 +19,7 @@ const REPORT_LIFETIME_MS: i64 = 10_000;
 /// `acknowledged`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrakeRecord {
-    /// The validators for which the brake has engaged.
+    /// The slashed validators that have made this node stop all duties.
     pub slashed: BTreeSet<ValidatorIndex>,
     /// The validators whose slashing the operator has acknowledged.
     pub acknowledged: BTreeSet<ValidatorIndex>,
@@ -76,8 +76,9 @@ impl Brake {
 
     /// Returns the unacknowledged slashings to report to peers.
     ///
-    /// These include the slashings stored in the `BrakeRecord`, even if the local beacon nodes do not show them. The chain shows a slashed
-    /// validator as active only for a limited time, and at least one honest operator reported each stored slashing.
+    /// These include the slashings stored in the `BrakeRecord`, even if the local beacon nodes do not show them. That is necessary because
+    /// the chain shows a slashed validator as active only for a limited time. It is safe because at least one honest operator reported each
+    /// stored slashing.
     pub fn report(&self) -> BTreeSet<ValidatorIndex> {
         let known = self.seen.union(&self.record.slashed);
         known
@@ -87,7 +88,7 @@ impl Brake {
             .collect()
     }
 
-    /// Merges in the record loaded from disk. Returns true if the record grew.
+    /// Merges in the slashed and acknowledged validators that were loaded from disk. Returns true if any of them was new.
     pub fn remember(&mut self, stored: BrakeRecord) -> bool {
         let before = self.size();
         self.record.slashed.extend(stored.slashed);
@@ -127,7 +128,8 @@ impl Brake {
         candidates.iter().filter(is_new).filter(|index| reporters(index) >= self.needed).copied().collect()
     }
 
-    /// Engages the brake for the `confirmed` validators, and returns true if this added a validator to the persistent `BrakeRecord`.
+    /// Stops all duties (engages the brake) if there are `confirmed` slashings, and stores those validators. Returns true if this added a
+    /// validator to the persistent `BrakeRecord`.
     ///
     /// While engaged, the brake also stores every slashing seen locally. The operator can then acknowledge them all at once, even if there
     /// are more than `MOST_REPORTED_SLASHINGS`.

@@ -46,11 +46,12 @@ impl BuilderSetting {
         self.stances[&self.me].is_on()
     }
 
-    /// Records a peer's builder setting. If this node's operator has not set one, this node's setting is updated to follow the peers.
+    /// Records a peer's builder setting. If this node's operator has not set one, this node follows its peers:
     ///
-    /// A leader can steal the fees of a block that it passes off as a builder block. So builders are turned on only if more than half of
-    /// all operators have enabled them explicitly, and never by a single peer. They are turned off again once the peers that have not
-    /// enabled them explicitly make up at least half of the cluster.
+    /// - Builders are turned on once more than half of all operators have enabled them explicitly.
+    /// - They are turned off once at least half of the cluster is known not to have done so.
+    ///
+    /// A single peer must never be able to turn builders on, because a leader can steal a block's fees by claiming that a builder built it.
     pub fn note_peer(&mut self, peer: PeerIndex, stance: BuilderStance) {
         if peer == self.me {
             return;

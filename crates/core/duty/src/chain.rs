@@ -42,8 +42,8 @@ const UNVERIFIED_HEADS: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
     latest: BTreeMap<BeaconNodeId, Head>,
-    /// The blocks that were announced as optimistic, and not as verified since, the newest first. One that is no longer a head may have
-    /// turned out to be invalid.
+    /// The blocks that were announced as optimistic and are still not known to be verified, newest first. If such a block is no longer a
+    /// head, it may have turned out to be invalid.
     unverified: VecDeque<Root>,
 }
 
@@ -113,8 +113,9 @@ pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<
 
 /// Whether this payload attestation data can no longer change, so that this node may propose it.
 ///
-/// Blobs may arrive until the attestation is due, so only then is their absence final. The payload has an earlier deadline, but the beacon
-/// node may still be importing the payload at that point. So a missing payload is final halfway between the two deadlines.
+/// "Blobs missing" is final when the attestation is due, because blobs may arrive until then. "Payload missing" is final halfway between
+/// the payload's own deadline and the attestation's. The margin is needed because the beacon node may still be importing the payload at its
+/// deadline.
 pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, window: &Window) -> bool {
     let spec = window.spec();
     let in_slot_ns = now.0.saturating_sub(window.slot_start(slot).0);
@@ -124,8 +125,8 @@ pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, win
     data.payload_present || in_slot_ns >= spec.payload_due_ns().midpoint(spec.payload_attestation_due_ns())
 }
 
-/// Returns when to poll for payload attestation data again. One poll falls exactly on the time at which the attestation is due, because
-/// from then on the data cannot change, whatever it says.
+/// Returns when to poll for payload attestation data again. One poll falls exactly on the attestation's due time, because any response from
+/// then on is final.
 pub(crate) fn next_payload_poll(slot: Slot, now: Time, window: &Window) -> Time {
     let due = payload_attestation_due(slot, window);
     let after_delay = now.plus_ms(PAYLOAD_POLL_MS);
@@ -136,7 +137,8 @@ pub(crate) fn payload_attestation_due(slot: Slot, window: &Window) -> Time {
     Time(window.slot_start(slot).0.saturating_add(window.spec().payload_attestation_due_ns()))
 }
 
-/// Whether there is still time to make payload attestations if the block for `slot` arrives at `now`.
+/// Whether it is still worth waiting for the block of `slot`. If that block arrived at `now`, there would be time to make its payload
+/// attestations.
 pub(crate) fn may_block_still_come(slot: Slot, now: Time, window: &Window) -> bool {
     now < payload_attestation_due(slot, window).plus_ms(PAYLOAD_GRACE_MS)
 }

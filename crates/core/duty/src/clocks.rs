@@ -21,20 +21,21 @@ use crate::window::Window;
 /// The clock offset above which duties are missed and the operator is warned. A consensus round takes about this long.
 const WARNING_NS: i64 = 1_000_000_000;
 
-/// If the node's monotonic clock is this far behind the machine's wall time, it jumps forward. Normally it follows wall time only
-/// gradually, which would take ten seconds for this gap.
+/// The lag behind the machine's wall time at which the node's monotonic clock jumps forward. Normally that clock is adjusted only
+/// gradually, and would need ten seconds to make up this much.
 const LAG_NS: i64 = 500_000_000;
 
-/// While the node's monotonic clock is behind wall time, the peers' clocks are remeasured once per this many comparisons of the two. There
-/// is one comparison per second.
+/// The interval, in seconds, at which the peers' clocks are remeasured while the node's monotonic clock is behind wall time. It is counted
+/// in clock checks, which run once per second.
 const BETWEEN_MEASUREMENTS: u32 = 10;
 
 /// How many consecutive comparisons must find wall time and the node's clock far apart before the node restarts. This gives an operator
 /// time to correct a wrong setting.
 const COMPARISONS: u32 = 10;
 
-/// After this many consecutive comparisons (one per second) have found the node's monotonic clock far from wall time, the node restarts to
-/// adopt wall time even if too few peers confirm it. The peers' clocks are measured immediately, and then once a minute.
+/// For how many seconds the node's monotonic clock may stay far from wall time, if too few peers confirm that wall time is right. The node
+/// then restarts to adopt wall time anyway. This is counted in consecutive clock checks, one per second. The peers' clocks are measured
+/// immediately, and then once a minute.
 const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 
 /// A measurement of a peer's clock. All values are nanoseconds.
@@ -53,7 +54,8 @@ impl ClockSample {
         self.ahead_ns.saturating_sub(self.wall_ahead_ns)
     }
 
-    /// Returns the peer's offset from wall time, reduced by the measurement's uncertainty. Negative if the peer is behind.
+    /// Returns how far the peer's clock is certainly ahead of this machine's wall time. Negative if the peer is behind. The measured offset
+    /// is moved towards zero by the measurement's uncertainty.
     fn surely_ahead_of_wall_ns(&self) -> i64 {
         let offset_ns = self.ahead_of_wall_ns();
         offset_ns.saturating_abs().saturating_sub(self.doubt_ns).max(0) * offset_ns.signum()
@@ -69,7 +71,7 @@ pub(crate) enum ClockAction {
     Restart,
 }
 
-/// The size of the gap between the node's clock and wall time.
+/// How far the node's own monotonic clock has diverged from the machine's wall time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Gap {
     /// The node's clock matches wall time, or is close enough for gradual adjustment to correct it.
@@ -77,7 +79,7 @@ enum Gap {
     Small,
     /// The node's clock is behind, by less than a slot.
     Lag,
-    /// The clocks are a slot or more apart.
+    /// The node's monotonic clock and the machine's wall time are a slot or more apart.
     Wide,
 }
 
@@ -100,7 +102,8 @@ pub(crate) struct Clocks {
     /// How far wall time is ahead of the node's clock, in nanoseconds.
     wall_ahead_ns: i64,
     gap: Gap,
-    /// How many consecutive comparisons have found the current `gap`. Zero if the gap is small.
+    /// For how many consecutive checks the gap between the node's clock and wall time has been classified as `gap`. Zero if the gap is
+    /// small.
     apart: u32,
     /// The slot of the beacon node's head.
     head: Option<Slot>,
@@ -138,8 +141,10 @@ impl Clocks {
         );
     }
 
-    /// Records a peer's clock offset from the timestamp of one of its messages. The offset includes the message's unknown delay, so only
-    /// the rollback check uses it. A delay makes the peer's clock look earlier, which is the safe direction for that check.
+    /// Records a peer's clock offset from the timestamp of one of its messages.
+    ///
+    /// This estimate is rough, because the message's unknown delay makes the peer's clock look earlier. So it is used only to confirm the
+    /// time for the slashing database's rollback check, where an error in that direction is safe.
     pub(crate) fn set_clock(&mut self, peer: PeerIndex, ahead_ns: i64) {
         self.peers.entry(peer).or_default().distance_ns = Some(ahead_ns.unsigned_abs());
     }
@@ -150,8 +155,8 @@ impl Clocks {
 
     /// Forgets a disconnected peer's clock, which may be adjusted before the peer returns.
     ///
-    /// `is_for_wall_time` is kept. Otherwise a short network outage would erase the peers' evidence against a wrong wall time, and the node
-    /// would restart and adopt that time.
+    /// Only `is_for_wall_time` is kept, which records whether the peer agreed with this machine's wall time. Otherwise a short network
+    /// outage would erase the evidence that wall time is wrong, and the node would restart and set its clock to the wrong time.
     pub(crate) fn forget(&mut self, peer: PeerIndex) {
         if let Some(PeerClock { is_for_wall_time: side @ Some(_), .. }) = self.peers.remove(&peer) {
             self.peers.insert(peer, PeerClock { is_for_wall_time: side, ..PeerClock::default() });
@@ -191,8 +196,8 @@ impl Clocks {
         self.confirmed_at.is_some()
     }
 
-    /// Whether most measured peers disagree with one of the two local clocks: the node's monotonic clock, or the machine's wall time, which
-    /// a validator client uses. False if fewer than `needed` peers have been measured.
+    /// Whether most measured peers show that a local clock is wrong. A peer counts if it disagrees with the node's monotonic clock, or with
+    /// the machine's wall time, which a validator client uses. False if fewer than `needed` peers have been measured.
     pub(crate) fn is_contradicted(&self, needed: usize) -> bool {
         let offsets =
             || self.peers.values().filter_map(|clock| Some(clock.sample?.surely_ahead_of_wall_ns()));
@@ -203,8 +208,8 @@ impl Clocks {
         measured >= needed.max(1) && 2 * against > measured
     }
 
-    /// Returns a lower bound on how far the node's clock is ahead of a quorum: how long after this node a quorum of nodes reaches the same
-    /// time. Unmeasured peers are assumed to be on time.
+    /// Returns a lower bound on how far this node's clock is ahead of a quorum. For example, a lead of one second means that a quorum of
+    /// nodes reaches each slot a second after this node does. Unmeasured peers are assumed to be on time.
     pub(crate) fn lead_over_quorum_ns(&self, nodes: usize) -> i64 {
         let samples = self.peers.values().filter_map(|clock| clock.sample);
         let mut leads_ns: Vec<i64> =
@@ -249,8 +254,8 @@ impl Clocks {
         }
     }
 
-    /// Decides whether the node's clock, which is behind wall time, may jump forward to wall time. This needs f + 1 peers to confirm wall
-    /// time. To the engine, such a jump looks as if the process had been suspended.
+    /// Decides whether the node's monotonic clock, which has fallen behind the machine's wall time, may jump forward to it. This needs f +
+    /// 1 peers to confirm wall time. To the engine, such a jump looks as if the process had been suspended.
     fn assess_lag(&mut self, faults: usize) -> ClockAction {
         let is_near_wall_time =
             |sample: ClockSample| sample.ahead_ns.abs_diff(self.wall_ahead_ns) < LAG_NS.unsigned_abs();

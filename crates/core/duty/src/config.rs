@@ -69,7 +69,7 @@ pub struct ValidatorConfig {
 const PREVIOUS_RECIPIENT_EPOCHS: u64 = 2;
 
 impl ValidatorConfig {
-    /// Creates the config for a validator with no previous fee recipients.
+    /// Creates the config for a validator whose blocks may pay only `fee_recipient`. No earlier address is still accepted.
     pub fn paying(fee_recipient: Address) -> ValidatorConfig {
         ValidatorConfig { fee_recipient, previous_recipients: Vec::new() }
     }

@@ -5,12 +5,12 @@
 //! finished its own check or its operator has disabled it. From then on the attestations on chain are the cluster's own, and this node
 //! would wait forever.
 //!
-//! A node restored from a backup also runs the check, because its key shares may have been replaced since the backup. When shares are
-//! replaced, a node records the last epoch in which the old ones may sign, but the backup lacks that record.
+//! A node restored from a backup also runs the check, because its key shares may have been replaced since the backup. Replaced shares get
+//! an expiry epoch, but the backup would not contain it.
 //!
-//! Honest peers may also be signing with such expired shares, so a restored node needs verified signatures from a threshold of peers. Those
-//! peers can already sign for the validators on their own, so one more signer adds no risk. A peer that has recorded a last epoch for its
-//! shares is not counted, because this node would keep signing after that peer has stopped.
+//! For a restored node, f + 1 signing peers are not enough, because honest peers may be using the same expired shares. It needs verified
+//! signatures from a threshold of peers. Those peers can already sign for the validators on their own, so one more signer adds no risk. A
+//! peer whose shares have an expiry epoch does not count: it will stop at that epoch, whereas this node would keep signing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +22,11 @@ use slashing::Rejection;
 use crate::window::Window;
 use crate::{DutyKind, Reason};
 
-/// Whether messages of this kind must wait for the doppelganger check, even though they are not slashable. The Beacon API lets a beacon
-/// node count any message from a validator as liveness, and Lighthouse and Lodestar count aggregates. The cluster's own messages could
-/// therefore keep the check from ever ending.
+/// Whether a beacon node may take messages of this kind as a sign that the validator is live. The Beacon API allows that for any message,
+/// and Lighthouse and Lodestar do so for aggregates.
+///
+/// These messages are not slashable, but they are still held back during the doppelganger check. Otherwise the cluster's own messages could
+/// keep the check from ever ending.
 pub(crate) fn is_sign_of_life(kind: DutyKind) -> bool {
     use DutyKind::{Aggregator, PayloadAttestation, SyncContribution, SyncMessage};
     matches!(kind, Aggregator | SyncMessage | SyncContribution | PayloadAttestation)
@@ -45,13 +47,14 @@ pub struct DoppelgangerCheck {
     signing_peers: BTreeSet<PeerIndex>,
     /// Whether the node was restored from a backup.
     pub(crate) is_restored: bool,
-    /// For each peer, the latest slot for which this node started to verify one of the peer's partial attestation signatures. This limits a
-    /// restored node to one verification per peer and slot.
+    /// For each peer, the latest slot in which one of its partial attestation signatures was picked for verification. A restored node
+    /// verifies these to learn whether peers still use the same set of key shares. This map limits that work to one signature per peer and
+    /// slot.
     sampled: BTreeMap<PeerIndex, Slot>,
     /// For each peer, the latest epoch in which it signed with its key share from this node's cluster lock.
     verified: BTreeMap<PeerIndex, Epoch>,
-    /// The peers that may know of a key share expiry that this node has missed. After a restore from a backup, their signatures do not
-    /// count towards ending the doppelganger check.
+    /// The peers that may know that this node's key shares have been replaced. A node restored from a backup may have missed that
+    /// replacement, so these peers' signatures do not count towards ending its doppelganger check.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -60,8 +63,8 @@ pub struct DoppelgangerCheck {
 pub enum DoppelgangerEnd {
     /// The beacon node has seen no attestation from any of the validators for the required number of consecutive epochs.
     Quiet,
-    /// The check ended because enough peers are signing attestations: more than f, or a threshold of peers if this node was restored from a
-    /// backup.
+    /// Enough peers are signing attestations, so the attestations on chain are the cluster's own. This normally takes f + 1 peers. A node
+    /// restored from a backup needs a threshold of peers.
     PeersSign,
 }
 
@@ -103,8 +106,8 @@ impl DoppelgangerCheck {
         self.is_requested && epoch == self.next
     }
 
-    /// Records which validators attested in the requested epoch. `None` means that the beacon node could not report them, and the epoch
-    /// does not count as quiet. Returns true if the check is over.
+    /// Records which validators attested in the epoch whose liveness was last requested. Returns true if the check is over, because enough
+    /// consecutive epochs had no attestations. `None` means that the beacon node could not tell, which restarts that count.
     pub fn take_liveness(&mut self, live: Option<&BTreeSet<GroupKey>>) -> bool {
         self.quiet_epochs = if live.is_some_and(BTreeSet::is_empty) { self.quiet_epochs + 1 } else { 0 };
         self.found.extend(live.into_iter().flatten());
@@ -113,15 +116,18 @@ impl DoppelgangerCheck {
         self.quiet_epochs >= self.needed_epochs
     }
 
-    /// Notes that a peer has sent partial signatures of attestations. True if the check is over.
+    /// Records that a peer has sent partial attestation signatures. `faults` is f, the number of faulty nodes tolerated. Returns true if
+    /// the check is over because more than f peers are signing, so that an honest one is past its own check. Always false after a restore.
     pub(crate) fn note_signing_peer(&mut self, peer: PeerIndex, faults: usize) -> bool {
         self.signing_peers.insert(peer);
         !self.is_restored && self.signing_peers.len() > faults
     }
 
     /// Returns true if the peer's partial attestation signature for `slot` should be verified, which happens at most once per peer and
-    /// slot. Only a node restored from a backup does this, because it needs proof that peers still sign with key shares from its cluster
-    /// lock.
+    /// slot.
+    ///
+    /// Only a node restored from a backup does this. Its key shares may have been replaced since the backup, and a valid signature shows
+    /// that the peer still uses the same set of shares.
     pub(crate) fn samples(&mut self, peer: PeerIndex, slot: Slot) -> bool {
         let is_due = self.is_restored && self.sampled.get(&peer).is_none_or(|last| slot > *last);
         if is_due {
@@ -132,22 +138,23 @@ impl DoppelgangerCheck {
 
     /// Records that the peer signed an attestation with its key share from this node's cluster lock.
     ///
-    /// Returns true if the doppelganger check is over, because `threshold` peers outside `doubted` have done so in `epoch`. Those peers can
-    /// already sign for the validators on their own, so it is safe for this node to join them.
+    /// Returns true if the doppelganger check is over, because `threshold` peers have done so in `epoch`. Those peers can already sign for
+    /// the validators on their own, so it is safe for this node to join them. Peers that may know of an expiry of these shares (`doubted`)
+    /// do not count.
     pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
         self.verified.insert(peer, epoch);
         let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
         signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
     }
 
-    /// Sets the peers that may know of a key share expiry that this node has missed. After a restore from a backup, their signatures do not
-    /// count towards ending the doppelganger check.
+    /// Sets the peers that may know that this node's key shares have been replaced. A node restored from a backup may have missed that
+    /// replacement, so these peers' signatures do not count towards ending its doppelganger check.
     pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
         self.doubted = peers;
     }
 
-    /// Returns the reason to report for duties that the doppelganger check holds back. Attestations get this reason from the slashing
-    /// protection step, and the other duties use the same one.
+    /// Returns the reason to report for duties that the doppelganger check holds back. It is one of slashing protection's reasons, because
+    /// attestations are stopped at that step. Other duties report the same reason.
     pub(crate) fn reason(&self) -> Reason {
         if self.is_restored { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
     }

@@ -18,8 +18,8 @@ const MAX_REQUESTS: usize = 4_096;
 #[derive(Default)]
 pub(crate) struct Duties {
     all: BTreeMap<Duty, DutyState>,
-    /// The duties that are waiting for a timer or for slashing protection, or that hold a validator client's request. A duty that has
-    /// changed is also listed, until `is_quiet` next prunes the set. Only this small set is scanned for timers and requests.
+    /// The duties that are waiting for a timer or for slashing protection, or that hold a validator client's request. Only this small set
+    /// is scanned for timers and requests. Any mutable access to a duty also adds it, until `is_quiet` next prunes the set.
     waiting: BTreeSet<Duty>,
     /// When the next timer fires. `None` after a change, until it is computed again.
     quiet_until: Option<Time>,
@@ -62,8 +62,8 @@ impl Duties {
         self.get(&duty)?.signatures.signature(assignment)
     }
 
-    /// Returns the duties whose state satisfies `is_meant`. Searches only the duties that have recently changed, are waiting for a timer or
-    /// for slashing protection, or hold a validator client's request.
+    /// Returns the duties that match the predicate `is_meant`. For speed, searches only the duties that may be waiting: for a timer, for
+    /// slashing protection, or to answer a validator client. Recently modified duties are included too.
     pub(crate) fn waiting(&self, is_meant: impl Fn(&DutyState) -> bool) -> Vec<Duty> {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
     }
@@ -104,7 +104,7 @@ impl Duties {
         self.waiting_states().map(|(_, state)| state.requests.len()).sum()
     }
 
-    /// Revokes these validators' permits for the duty.
+    /// Revokes the permission that slashing protection gave these validators to sign for the duty.
     pub(crate) fn revoke(&mut self, duty: Duty, keys: &BTreeSet<GroupKey>) {
         if let Some(DutyState { phase: Phase::Decided(permit), .. }) = self.all.get_mut(&duty) {
             permit.revoke(keys);

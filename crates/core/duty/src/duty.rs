@@ -11,7 +11,7 @@ pub enum DutyKind {
     Proposer = 1,
     /// Attest to the head of the chain.
     Attester = 2,
-    /// A bare BLS signature inside a key ceremony.
+    /// Not a validator duty. Labels the BLS signatures that nodes exchange during a key ceremony.
     Signature = 3,
     /// Leave the validator set.
     Exit = 4,

@@ -105,10 +105,11 @@ pub struct OpenDuty {
 ///
 /// # What the caller must do
 ///
-/// 1. Create the engine with [`new`](Engine::new). If an earlier process stored the peers' watermarks, pass them to
-///    [`remembering`](Engine::remembering) before the first step.
-/// 2. Step with [`Input::Tick`], which makes the engine request the duties. Then pass the stored brake as [`Input::Brake`], changed fee
-///    recipients as [`Input::FeeRecipients`], and the selection proofs that an earlier process stored as [`Input::Partials`].
+/// 1. Create the engine with [`new`](Engine::new). If an earlier process stored the peers' watermarks (the highest epochs and slots that
+///    they signed), pass them to [`remembering`](Engine::remembering) before the first step.
+/// 2. Step with [`Input::Tick`], which makes the engine request the duties. Then pass the stored record of slashed validators as
+///    [`Input::Brake`], changed fee recipients as [`Input::FeeRecipients`], and the selection proofs that an earlier process stored as
+///    [`Input::Partials`].
 /// 3. Pass every event to [`step`](Engine::step), and execute the outputs in order. Sign each consensus message addressed to all peers, and
 ///    feed it back as [`Input::Consensus`] before the next event.
 /// 4. After every event, read [`deadline`](Engine::deadline) again, and step with [`Input::Tick`] at that time if nothing else has
@@ -147,11 +148,12 @@ pub struct Engine {
     /// The slot in which the doppelganger check ended, and the `Reason` to report for the duties that it blocked until then.
     doppelganger_ended: Option<(Slot, Reason)>,
     brake: Brake,
-    /// See [`Input::SharesContradicted`].
+    /// True while more than f peers indicate that this node's key shares have been replaced. The node then signs no attestations or blocks.
+    /// Set by [`Input::SharesContradicted`].
     are_shares_contradicted: bool,
     duties: Duties,
-    /// True if a request for slashing protection's permission to sign is on hold, because this node was not allowed to sign at the time.
-    /// Such requests are retried once the node may sign again.
+    /// True if a duty's request to slashing protection was postponed because signing was paused, for example after a slashing or during a
+    /// startup check. Such requests are retried when signing resumes.
     has_withheld: bool,
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
@@ -172,7 +174,7 @@ pub struct Engine {
     duplicated_peers: BTreeSet<PeerIndex>,
 }
 
-/// The context of a worker's job, which the engine needs to handle the outcome.
+/// A signature verification or combination that the engine has handed to a worker. Holds what the engine needs to process the result.
 enum Job {
     /// Combining the duty's partial signatures. Each entry of `assignments` identifies one signature, by validator and sync subcommittee.
     Combine { duty: Duty, assignments: Vec<Assignment>, since: Time },
@@ -536,11 +538,11 @@ impl Engine {
         })
     }
 
-    /// Marks signatures as expected for the duty, and emits an event for each new one. Each assignment identifies one signature, by
+    /// Records which signatures this duty should produce, and emits an event for each new one. An `Assignment` identifies one signature, by
     /// validator and sync subcommittee.
     ///
-    /// A signature that has already been published is marked as done right away. This can happen after startup: the node combines and
-    /// publishes its peers' partial signatures even before it knows its duties.
+    /// A signature that is already published is marked as done right away. That can happen after startup, when the node combines its peers'
+    /// partial signatures before it knows its own duties.
     fn expect_assignments(&mut self, duty: Duty, assignments: Vec<Assignment>, out: &mut Vec<Output>) {
         for assignment in assignments {
             let state = self.duties.state(duty);

@@ -55,7 +55,8 @@ pub enum EngineEvent {
         /// The beacon node's new condition.
         condition: Condition,
     },
-    /// The cluster's beacon nodes disagree on the checkpoints, or a node has changed sides. An empty list means that the split is over.
+    /// The cluster's beacon nodes disagree on the checkpoints. Each `Side` is a group that reports the same ones. Also emitted when a node
+    /// moves to another group. An empty list means that the split is over.
     Split(Vec<Side>),
     /// The cluster's exposure to a bug in a single client has changed.
     Exposure(Exposure),
@@ -72,8 +73,8 @@ pub enum EngineEvent {
         /// Nanoseconds since this node started the instance, or `None` if it never did.
         duration_ns: Option<i64>,
     },
-    /// Identifies the leader that originally chose the decided block. The deciding round's leader may only have been obliged to re-propose
-    /// it.
+    /// This node has learned which leader originally chose the decided block. That may not be the deciding round's leader, because QBFT can
+    /// force a leader to re-propose an earlier block.
     BlockChosen {
         /// The proposer duty.
         duty: Duty,
@@ -84,7 +85,7 @@ pub enum EngineEvent {
     BlockLed {
         /// The duty.
         duty: Duty,
-        /// Which node proposed the block, and whose turn it was.
+        /// The consensus leader that proposed the block, and the node that should have led according to the leader rotation.
         lead: Lead,
     },
     /// This node needs a value that votes refer to, and no peer sent it on request. The duty continues if the value still arrives.
@@ -207,28 +208,29 @@ pub enum EngineEvent {
     },
     /// The doppelganger check has ended, and the node signs from now on.
     DoppelgangerCheckEnded(DoppelgangerEnd),
-    /// The rollback check now trusts the ledger. Signing starts once the ledger has recorded the signatures that peers have seen.
+    /// The rollback check has ended, so the slashing protection database (the ledger) is no longer suspected of being an outdated copy.
+    /// Signing starts once the ledger has recorded the signatures that peers have seen.
     LedgerTrusted(TrustReason),
     /// The ledger is out of date: peers have seen signatures that it does not contain. Its floors were raised to cover those signatures.
     LedgerBehind {
         /// How many validators are affected.
         validators: usize,
-        /// The highest watermark that the ledger held for these validators.
+        /// The highest signed epochs and slot that the ledger held for the affected validators.
         ledger: Watermark,
-        /// The highest watermark that peers have seen for these validators.
+        /// The highest signed epochs and slot that peers have seen for the affected validators.
         seen: Watermark,
-        /// The peers that have seen more than the ledger held.
+        /// The peers that have seen later signatures from this node than the ledger held.
         peers: Vec<PeerIndex>,
     },
     /// A peer claims to have seen signatures that this node cannot have made yet.
     FalseWatermarks(PeerIndex),
-    /// The peers' reports have changed this node's view of whether a second process is running with its identity.
+    /// The status of duplicate detection has changed. Peers report whether a second process is running with this node's identity.
     RunsTwice {
         /// The new status.
         status: DuplicateStatus,
         /// The peers that report a second process running with this node's identity.
         peers: Vec<PeerIndex>,
-        /// The oldest other process.
+        /// The ID of the oldest other process that is running with this node's identity, if any is reported.
         other: Option<InstanceId>,
     },
     /// Two processes are running with the same peer's identity.
@@ -256,7 +258,7 @@ pub enum SkipCause {
     ViewsDiffer,
     /// This node has refused the leader's value.
     ValueRefused,
-    /// The round has taken longer than the measured round-trip times can explain.
+    /// The round's skip timeout has expired. That timeout is derived from the measured round-trip times to the peers.
     TimedOut,
 }
 
@@ -277,9 +279,10 @@ impl SkipCause {
 pub enum DutyFault {
     /// The peer violated the consensus protocol.
     Consensus(qbft::FaultKind),
-    /// The peer referred to more distinct values than there are leaders.
+    /// The peer introduced too many distinct values in one consensus instance. The limit is twice the number of nodes.
     TooManyValues,
-    /// The peer referred to more than [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES) of values in undecided duties.
+    /// The consensus values that the peer introduced in undecided duties total more than [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES)
+    /// bytes.
     TooLargeValues,
     /// The peer signed for a validator outside the cluster.
     ForeignValidator,
@@ -287,7 +290,7 @@ pub enum DutyFault {
     ForeignShare,
     /// The peer signed a message that does not belong to the duty.
     OtherDuty,
-    /// The peer's key share signed two different messages, or previously produced an invalid signature.
+    /// The peer sent a partial signature after its key share had already signed a different message, or had produced an invalid signature.
     ConflictingPartial,
     /// The peer keeps signing exits for the same validator.
     TooManyExits,
@@ -295,7 +298,7 @@ pub enum DutyFault {
     WrongPartial,
     /// The peer keeps requesting a value that it was already sent.
     TooManyValueRequests,
-    /// The peer sent a payload that does not match the decided block, or what the peer had claimed about the payload.
+    /// The peer sent a payload envelope or a full block that does not match the decided block.
     WrongPayload,
 }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use eth::Proposal;
 use qbft::PeerIndex;
 
-/// The full (unblinded) blocks known for one proposer duty. They are kept after the decision, because another leader may have re-proposed
-/// this node's block.
+/// The full (unblinded) blocks known for one proposer duty. They are kept after consensus decides, because the decided block may be this
+/// node's own even if another leader proposed it.
 #[derive(Debug, Default)]
 pub(crate) struct WholeBlocks {
     /// The full version of the block that this node blinded, with its payload and blobs.
@@ -23,8 +23,8 @@ pub(crate) struct WholeBlocks {
     pub(crate) requesters: BTreeSet<PeerIndex>,
 }
 
-/// Whether the block is blinded and cannot be published without the payload that some node holds. From Gloas on, blocks are published
-/// without their payload.
+/// Whether the block is blinded, and needs its payload from another copy before it can be published. Always false from Gloas on, where
+/// blocks are published without their payload.
 pub(crate) fn needs_payload(block: &Proposal) -> bool {
     block.is_payload_held() && block.own_payload_root().is_none()
 }
@@ -35,8 +35,8 @@ impl WholeBlocks {
         self.own.as_ref().filter(|whole| decided.is_blinded_form_of(whole))
     }
 
-    /// Returns the decided block with its payload, if available. This node's own copy is preferred, because envelopes are sent without
-    /// blobs.
+    /// Returns the decided block together with its payload, if this node has both. This node's own copy is preferred to a peer's, because a
+    /// payload envelope from a peer comes without blobs.
     pub(crate) fn whole_of<'a>(&'a self, decided: &'a Arc<Proposal>) -> Option<&'a Arc<Proposal>> {
         if decided.is_payload_held() {
             self.own.iter().chain(self.of_peers.values()).find(|whole| decided.is_blinded_form_of(whole))

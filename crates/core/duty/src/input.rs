@@ -29,11 +29,12 @@ pub enum Input {
     Tick,
     /// Starts a graceful shutdown. Keep stepping until [`Engine::may_stop`](crate::Engine::may_stop) returns true.
     Leave,
-    /// The fee recipients of all validators for which the operators have changed them.
+    /// The fee recipients that the operators have changed, by validator. Each message holds all changes, not just the latest one.
     FeeRecipients(BTreeMap<GroupKey, ValidatorConfig>),
     /// The operators have agreed on these builders. The list replaces any earlier one.
     Builders(cluster::builders::BuilderList),
-    /// Sets whether the node accepts builder blocks. Sent when a node without its own setting follows a change among its peers.
+    /// Sets whether the node accepts builder blocks. A node without `--builder-api` adopts its peers' setting, and sends this input when
+    /// that setting changes.
     TakesBuilders(bool),
     /// The stored state of the brake, which stops signing after a slashing: the slashed validators, and those that the operator has
     /// acknowledged. Sent at startup, and when the operator acknowledges a slashing.
@@ -41,8 +42,8 @@ pub enum Input {
     /// Whether more than f peers indicate that this node's key shares have been replaced. While true, the node signs no attestations or
     /// blocks.
     SharesContradicted(bool),
-    /// The peers whose attestations do not count towards ending this node's doppelganger check after a restore from backup. The restored
-    /// key shares may have expired since the backup, and these peers may know of that expiry.
+    /// The peers to ignore in the doppelganger check after a restore from backup. Peers' attestations can normally end that check. But
+    /// these peers may know that the restored key shares have since been replaced, so their attestations do not count.
     DoubtedPeers(BTreeSet<PeerIndex>),
     /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
@@ -98,14 +99,16 @@ pub enum Input {
         /// The beacon node that the request was addressed to, if any.
         source: Option<BeaconNodeId>,
     },
-    /// A beacon node reported its head's payload while building the duty's block (Gloas).
+    /// A beacon node reported which payload its head block committed to (Gloas). Sent early, while this node's own block is still being
+    /// built.
     HeadPayload {
         /// The duty whose block is being built.
         duty: Duty,
         /// The payload that the beacon node's head committed to.
         payload: HeadPayload,
     },
-    /// The response to [`crate::Output::CheckBlock`], for a block that a value builds on or attests to.
+    /// The response to [`crate::Output::CheckBlock`]. The checked block is the parent of a proposed block, or the head that a proposed
+    /// attestation votes for.
     BlockChecked {
         /// The duty for which the block was checked.
         duty: Duty,
@@ -150,7 +153,7 @@ pub enum Input {
         /// The signatures.
         set: PartialSet,
     },
-    /// A message of the fast protocol.
+    /// A peer's message in the fast protocol, which Phalanx nodes use among themselves instead of Charon's protocol.
     Message {
         /// The peer that sent it, authenticated by the connection.
         from: PeerIndex,
@@ -171,9 +174,9 @@ pub enum Input {
 
     /// The response to [`crate::Output::ExchangePriorities`]. Not sent if the priorities could not be scored.
     Priorities {
-        /// The slot that identifies the priority exchange, as given in the request.
+        /// The `slot` of the `Output::ExchangePriorities` that this input responds to.
         slot: Slot,
-        /// The priorities that the nodes have in common.
+        /// The versions, protocols and block types that the nodes support in common, as a value for consensus.
         value: Value,
     },
     /// A peer's clock was measured. That happens when it connects, then regularly, and after [`crate::Output::MeasureClocks`].
@@ -205,8 +208,8 @@ pub enum Input {
         submission: Submission,
     },
 
-    /// The response to [`crate::Output::Consult`]: which validators the slashing ledger would refuse to let sign the value. This was a dry
-    /// run, so the ledger has recorded nothing.
+    /// The response to [`crate::Output::Consult`], a dry run of the slashing protection check. Lists the validators that may not sign the
+    /// value. The ledger has recorded nothing.
     Consulted {
         /// The duty for which the value was checked.
         duty: Duty,
@@ -215,15 +218,16 @@ pub enum Input {
         /// The validators that may not sign the value, each with the reason.
         refused: Vec<(GroupKey, Rejection)>,
     },
-    /// The response to [`crate::Output::Permit`]. Whatever the permit grants is on disk.
+    /// The response to [`crate::Output::Permit`]. If the permit allows a message to be signed, the slashing ledger has already recorded
+    /// that message on disk.
     Permitted {
         /// The duty for which the permit was requested.
         duty: Duty,
         /// The permit, or why there is none.
         permit: Result<Permit, Rejection>,
     },
-    /// A peer requests the highest signatures that this node has seen from it. The engine responds with
-    /// [`crate::Output::WatermarkReply`].
+    /// A peer queries the highest epochs and slot that this node has seen it sign, to detect a rollback of its own slashing ledger. The
+    /// engine responds with [`crate::Output::WatermarkReply`].
     WatermarkQuery {
         /// The peer, authenticated by the connection.
         from: PeerIndex,
@@ -232,7 +236,8 @@ pub enum Input {
         /// The query.
         query: WatermarkQuery,
     },
-    /// A peer's response to [`crate::Output::WatermarkQuery`].
+    /// A peer's response to [`crate::Output::WatermarkQuery`]. If requested, it includes the watermarks: the highest epochs and slot that
+    /// the peer has seen this node sign.
     WatermarkReply {
         /// The peer, authenticated by the connection.
         from: PeerIndex,
@@ -261,7 +266,8 @@ pub enum Input {
     },
 }
 
-/// Identifies one of this node's beacon nodes by its position in the configuration: main ones first, then fallbacks, then spares.
+/// Identifies one of this node's beacon nodes by its position in the configuration: main ones first, then fallbacks, then spares. A spare
+/// is rate-limited, so it is queried only when the others have failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BeaconNodeId(pub u8);
 
@@ -274,9 +280,11 @@ pub struct FetchInfo {
     pub payload_gwei: Option<u64>,
     /// The proposer's consensus reward for the block in Gwei, if the beacon node reports it.
     pub consensus_gwei: Option<u64>,
-    /// Whether the block returned by [`crate::chain::block_to_verify`] is optimistic. If the request was addressed to one beacon node, this
-    /// is that node's view. Otherwise it is true only if every beacon node that knows the block considers it optimistic. False if there is
-    /// no block to verify, or if the block is unknown.
+    /// Whether the block returned by [`crate::chain::block_to_verify`] is optimistic. False if there is no such block, or if the block is
+    /// unknown.
+    ///
+    /// If the fetch named one beacon node, that beacon node's view counts. Otherwise every beacon node that knows the block must consider
+    /// it optimistic.
     pub is_optimistic: bool,
     /// The full block with its payload and blobs, if [`crate::chain::block_to_propose`] blinded it for consensus.
     pub whole_block: Option<Arc<Proposal>>,
@@ -330,7 +338,7 @@ pub struct EpochDuties {
 /// One of the cluster's validators that is a sync committee member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncMember {
-    /// The validator.
+    /// The validator's public key.
     pub key: GroupKey,
     /// The validator's index.
     pub validator: ValidatorIndex,
@@ -375,21 +383,24 @@ pub enum BlockStatus {
     },
 }
 
-/// A block's position in the local beacon node's chain. The default position is used for a block at the tip of that chain, and when the
-/// beacon node could not report a position. It never causes a consensus value to be rejected.
+/// Where a block lies relative to the head of the local beacon node's chain.
+///
+/// The default means that the block is at the tip, or that the beacon node could not tell. Validation never rejects a value because of the
+/// default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockPosition {
     /// For a proposed block's parent: how many verified blocks the chain has after it and before the duty's slot, capped at
     /// [`BlockPosition::MOST_LATER_BLOCKS`].
     pub later_blocks: u8,
-    /// For an attestation's head block: the target checkpoint root on that block's branch. This is the latest block of the branch at or
-    /// before the first slot of the duty's epoch, and may be the head block itself. `None` if the beacon node's own head has the same
-    /// checkpoint.
+    /// For an attestation's head block: the root of the target checkpoint on that block's branch. `None` if the beacon node's own head has
+    /// the same target.
+    ///
+    /// The target is the branch's latest block at or before the first slot of the duty's epoch. It may be the head block itself.
     pub checkpoint: Option<Root>,
 }
 
 impl BlockPosition {
-    /// The cap on `later_blocks`. No validation rule distinguishes higher counts.
+    /// The cap on `later_blocks`, the number of blocks that a proposal would skip. Validation treats all higher counts like this one.
     pub const MOST_LATER_BLOCKS: u8 = 2;
 }
 
@@ -443,7 +454,8 @@ pub enum ClientQuery {
         /// The root of the block that the subcommittee's members signed.
         block: Root,
     },
-    /// The complete selection proofs for these partial proofs. The request also submits the partial proofs.
+    /// Submits the validator client's partial beacon committee selection proofs, and requests the complete proofs that are combined from
+    /// the nodes' partial ones.
     CommitteeSelections(Vec<BeaconCommitteeSelection>),
     /// Submits the validator client's partial sync committee selection proofs, and requests the complete proofs that are combined from all
     /// nodes' partial ones.
@@ -462,8 +474,8 @@ pub enum ClientQuery {
         /// The slot.
         slot: Slot,
     },
-    /// The head for sync committee members to sign. The response is delayed only if the slot's block has not arrived when the messages are
-    /// due.
+    /// Requests the head block for sync committee members to sign. The engine responds at once, unless the messages are due and the slot's
+    /// block has not arrived.
     SyncHead {
         /// The current slot.
         slot: Slot,

@@ -45,7 +45,7 @@ pub(crate) struct View<'a> {
     pub(crate) duties: &'a Duties,
     /// For each peer that reported it: whether the peer accepts several sync contributions for one validator.
     pub(crate) plural_readers: &'a BTreeMap<PeerIndex, bool>,
-    /// The priorities that the nodes have in common, once the cluster has agreed on them.
+    /// The versions, protocols and block types that the nodes support in common, once the cluster has agreed on them.
     pub(crate) common: Option<&'a CommonPriorities>,
     pub(crate) presence: &'a Presence,
     pub(crate) now: Time,
@@ -101,13 +101,14 @@ pub(crate) trait Steps: Sync {
         false
     }
 
-    /// Returns the validators for which no signature from this key share is accepted in this slot, because the node already stores too many
-    /// pending ones from that share. Such a limit applies to exits, which never expire.
+    /// Returns the validators for which `share` has used up its quota of pending partial signatures. The node rejects further signatures
+    /// from that share for these validators in this slot. Exits need such a quota, because they never expire.
     fn used_up(&self, _view: View<'_>, _slot: Slot, _share: ShareIndex) -> BTreeSet<GroupKey> {
         BTreeSet::new()
     }
 
-    /// Turns complete signatures into publications, each with the assignments that it covers.
+    /// Builds the messages to publish from the combined signatures. Each message is returned with the validators (and subcommittees) whose
+    /// signatures it contains.
     fn publications(
         &self,
         _view: View<'_>,
@@ -123,11 +124,13 @@ pub(crate) struct Proposed<'a> {
     pub(crate) content: &'a Content,
     /// The duty's consensus state, including the local beacon node's responses.
     pub(crate) agreement: &'a Agreement,
-    /// Whether the relaxed validation rules apply, as decided by [`Agreement::is_late`].
+    /// Whether consensus has taken so long that validation is relaxed to tolerate honest differences between beacon nodes. See
+    /// [`Agreement::is_late`].
     pub(crate) is_late: bool,
     /// Whether f + 1 peers have prepared the value, so that an honest peer has accepted it.
     pub(crate) is_vouched_for: bool,
-    /// Whether the value is attestation data whose target differs from this node's but is supported by the beacon nodes' heads.
+    /// Whether the value is attestation data with an acceptable target that differs from this node's. The local beacon nodes must have that
+    /// target now, or have had it before the epoch's first block arrived.
     pub(crate) is_target_tolerated: bool,
 }
 
@@ -241,7 +244,8 @@ impl<'a> View<'a> {
         state.into_iter().flat_map(|state| state.signatures.signatures())
     }
 
-    /// Whether this node has the complete signature for `assignment`, or for any assignment if it is `None`.
+    /// Whether this node has the combined signature for `assignment`, which is a validator and its subcommittee, if any. With `None`, any
+    /// combined signature of the duty counts.
     fn is_complete(self, slot: Slot, kind: DutyKind, assignment: Option<&Assignment>) -> bool {
         match assignment {
             Some(assignment) => self.duties.signature(Duty::new(slot, kind), assignment).is_some(),
@@ -249,8 +253,10 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The local beacon node's status of the block; `None` until the beacon node has responded. No event reports that an optimistic
-    /// head was verified, so the engine requests the status of such a head.
+    /// Returns the block's status at the local beacon node, or `None` until the beacon node has responded.
+    ///
+    /// The latest head event supplies the status only for a verified head. The engine must query an optimistic head's status, because no
+    /// event reports when that head becomes verified.
     fn block_status(self, slot: Slot, agreement: &Agreement, root: &Root) -> Option<BlockStatus> {
         let head = self.schedule.head().filter(|head| head.root == *root && !head.is_optimistic);
         let announced = head.map(|head| BlockStatus::Known { is_of_slot: head.slot == slot });
@@ -281,8 +287,8 @@ pub(crate) fn is_subcommittee(subcommittee: SubcommitteeIndex) -> bool {
     subcommittee.0 < eth::SYNC_SUBCOMMITTEES
 }
 
-/// Builds one `Publication` from all of a duty's combined group signatures. Returns it with the assignments that it covers, or an empty
-/// list if there is nothing to publish.
+/// Bundles all of a duty's combined signatures into one `Publication`, paired with the validators (and subcommittees) that it covers. The
+/// returned list holds that one pair, or is empty if there is nothing to publish.
 fn together<T>(
     complete: Vec<(Assignment, Complete)>,
     signed: impl Fn(&Assignment, Complete) -> Option<T>,

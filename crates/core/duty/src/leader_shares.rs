@@ -14,11 +14,12 @@ const LEAST_EXCESS: usize = 2;
 pub struct LeaderShare {
     /// The node.
     pub leader: PeerIndex,
-    /// The number of blocks that the node led.
+    /// For how many of the recent blocks the node was the consensus leader.
     pub led: usize,
-    /// The number of blocks that the node was supposed to lead, as the first available node in the leader rotation.
+    /// For how many of the recent blocks it was the node's turn to be consensus leader. The turn belongs to the first available node in the
+    /// leader rotation.
     pub turns: usize,
-    /// The number of recent blocks over which `led` and `turns` were counted.
+    /// The number of recent blocks that were examined to compute this struct's counts.
     pub blocks: usize,
 }
 
@@ -35,8 +36,11 @@ impl LeaderShare {
     /// How many of the cluster's latest blocks are examined to find a node that leads too often.
     pub const BLOCKS: usize = 32;
 
-    /// Checks whether the consensus leader of the latest block leads too often, and if so returns its counts. That is the case if it led
-    /// this block out of turn, and has led at least 50% more blocks than it had turns. `leads` lists the cluster's blocks, newest first.
+    /// Returns the statistics of the latest block's consensus leader, if that node leads too often. `leads` lists the cluster's blocks,
+    /// newest first.
+    ///
+    /// A node leads too often if the leader rotation assigned the latest block to another node, and it has led at least 50% and
+    /// `LEAST_EXCESS` more blocks than the rotation assigned to it.
     pub fn if_skewed(leads: &[Lead]) -> Option<LeaderShare> {
         let leads = &leads[..leads.len().min(LeaderShare::BLOCKS)];
         let Lead { turn, leader } = *leads.first()?;

@@ -20,8 +20,8 @@ pub(crate) struct Progress {
     pub(crate) duties_known: bool,
     /// The beacon node that reported the duties was missing blocks, so its duties may differ from the peers' and the chain's.
     ///
-    /// Used only in duty reports, where it can change the reason to `DutiesUnknown`. A validator client would get that reason as a server
-    /// error, which would make a missing aggregate look like a failing node.
+    /// This can change the reason for a miss to `DutiesUnknown`, but only in duty reports. In a response to a validator client, that reason
+    /// would become a server error, and the node would seem to be failing when only an aggregate is missing.
     pub(crate) duties_from_lagging_node: bool,
     /// How many different roots the shares have signed.
     pub(crate) roots: usize,
@@ -36,20 +36,21 @@ pub(crate) struct Progress {
     pub(crate) delays: Delays,
 }
 
-/// What delayed a duty. A miss is attributed to the delay, not to the step at which the time ran out.
+/// What delayed a duty. A missed duty is blamed on the step that was slow, not on the later step that ran out of time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Delays {
     /// The local beacon node built the block too late.
     pub(crate) block_late: bool,
     /// The decision left too little time to sign.
     pub(crate) decided_late: bool,
-    /// The ledger's disk left too little time to sign.
+    /// The slashing ledger's disk write was so slow that too little time was left to sign.
     pub(crate) permit_late: bool,
     /// The duty is a sync committee duty, and the head of its slot was not verified.
     pub(crate) head_optimistic: bool,
-    /// None of this node's beacon nodes is healthy, or they are missing this proposal's block although the peers' beacon nodes have it.
+    /// None of this node's beacon nodes is healthy. For a proposal, also set if the peers' beacon nodes have the slot's block but this
+    /// node's do not.
     pub(crate) beacon_nodes_ail: bool,
-    /// This node may have expected the duty of the wrong validator. Its beacon nodes were unhealthy when the cluster decided, or no longer
+    /// This node may be wrong about which validator had the duty. Its beacon nodes were unhealthy when the cluster decided, or no longer
     /// list that validator for the slot.
     pub(crate) duties_in_doubt: bool,
     /// The number of peers whose partial signature arrived only after the deadline.
@@ -74,7 +75,7 @@ impl From<Reason> for MissCause<'_> {
     }
 }
 
-/// Returns why the duty was missed, specifically for `assignment` if one is given.
+/// Returns why the duty was missed. If `assignment` is given, returns the cause for that validator (and subcommittee).
 pub(crate) fn miss_cause<'a>(
     duty: Duty,
     assignment: Option<&Assignment>,

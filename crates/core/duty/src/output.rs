@@ -22,8 +22,8 @@ use crate::{
 /// An action for the caller to execute, produced by [`crate::Engine::step`].
 #[derive(Debug)]
 pub enum Output {
-    /// Request the epoch's duties from the beacon node; respond with `Resolved` or `ResolveFailed`. If some duty kinds take longer, respond
-    /// again with everything known by then. A request that is still in flight need not be repeated.
+    /// Request the epoch's duties from the beacon node; respond with `Resolved` or `ResolveFailed`. If some kinds of duty arrive later,
+    /// send another `Resolved` with all duties known so far. A request that is still in flight need not be repeated.
     Resolve(Epoch),
     /// Request a value to propose from the beacon node; respond with `Fetched` or `FetchFailed`.
     Fetch {
@@ -31,7 +31,8 @@ pub enum Output {
         duty: Duty,
         /// The parameters of the request.
         what: Fetch,
-        /// The latest announced head, from `source` if that is set. Pass it to the functions in [`crate::chain`].
+        /// The latest announced head. If the `source` field names a beacon node, this is that beacon node's head. Pass it to the functions
+        /// in [`crate::chain`].
         head: Option<Head>,
         /// The only beacon node to query, with a timeout of [`crate::chain::CHECKPOINTS_TIMEOUT_MS`] for attestation data. If `None`, query
         /// the beacon nodes in rank order.
@@ -58,7 +59,7 @@ pub enum Output {
     CheckLiveness(Epoch),
     /// Submit the builder registrations in the cluster's lock to the beacon nodes again.
     Register(Epoch),
-    /// Subscribe the beacon nodes to the attestations of the committees that these validators aggregate.
+    /// These validators are aggregators. Subscribe the beacon nodes to their committees' attestation subnets.
     Subscribe(Vec<AttesterDuty>),
     /// Run a [`crate::chain::BlockCheck`] against the beacon nodes; respond with `BlockChecked`.
     CheckBlock {
@@ -88,11 +89,11 @@ pub enum Output {
         /// The values that the message refers to, as far as this node has them. A peer that only speaks Charon's protocol gets the message
         /// only if all of them are present and can be written in Charon's encoding.
         values: Vec<Value>,
-        /// Whether peers on the Phalanx-only fast protocol get the value that `draft` proposes attached to the message. They never get the
-        /// other entries of `values`.
+        /// Whether to attach the value proposed by `draft` when sending over the Phalanx-only fast protocol. That protocol never carries
+        /// the other entries of `values`.
         sends_value: bool,
     },
-    /// Send a message to those of the receivers that speak the fast protocol.
+    /// Send a message over the Phalanx-only fast protocol. Peers in `to` that do not speak that protocol are skipped.
     SendMessage {
         /// The receivers.
         to: To,
@@ -107,9 +108,10 @@ pub enum Output {
         set: PartialSet,
     },
 
-    /// Exchange priorities with all peers (docs/protocol/wire.md 4.8); respond with `Priorities`.
+    /// Exchange *priorities* with all peers: each node's ranked lists of supported versions, protocols and block types
+    /// (docs/protocol/wire.md 4.8). Return the result to the engine as `Input::Priorities`.
     ExchangePriorities {
-        /// The slot that identifies the exchange.
+        /// The slot that identifies this priority exchange. `Input::Priorities` repeats it.
         slot: Slot,
         /// How long to wait for peers to respond, in nanoseconds.
         timeout_ns: i64,
@@ -118,7 +120,7 @@ pub enum Output {
     MeasureClocks,
     /// Move the node's clock forward to wall time, which the peers have confirmed.
     TakeUpWallTime {
-        /// How far wall time is ahead, in nanoseconds.
+        /// How far wall time is ahead of the node's clock, in nanoseconds.
         ahead_ns: i64,
     },
     /// Shut the node down cleanly so that it restarts. The node's monotonic clock has diverged from the machine's wall time, and a restart
@@ -133,15 +135,15 @@ pub enum Output {
         /// The query.
         query: WatermarkQuery,
     },
-    /// Reply to a peer's watermark query.
+    /// Reply to a peer that has queried the highest epochs and slot that this node has seen it sign.
     WatermarkReply {
         /// The ID of the query being replied to.
         query: WatermarkQueryId,
         /// The reply.
         reply: WatermarkReply,
     },
-    /// Make the slashing ledger refuse to sign at or below each validator's given watermark, wherever peers have seen higher signatures
-    /// from this node than the ledger has recorded; respond with `FastForwarded`.
+    /// Make the slashing ledger refuse to sign at or below the given epochs and slot of each validator; respond with `FastForwarded`.
+    /// Needed where peers have seen this node sign for later epochs or slots than the ledger has recorded.
     FastForward(Vec<(GroupKey, Watermark)>),
     /// Store the peers' watermarks for the next start. The write may be late or get lost: this node may then fail to warn a peer whose
     /// ledger was rolled back.
@@ -151,11 +153,13 @@ pub enum Output {
     StoreSelections {
         /// The peer that sent the proofs.
         from: PeerIndex,
-        /// The peer's proofs for the cluster's validators.
+        /// The peer's partial selection proofs for the cluster's validators.
         set: PartialSet,
     },
-    /// Persist the slashed validators that have stopped this node's signing (the brake), retrying until that succeeds. Signing stays
-    /// stopped meanwhile. After a crash, the peers' reports of the slashing stop it again.
+    /// Persist the state of the brake, which stops this node's signing after one of the cluster's validators is slashed. Retry until the
+    /// write succeeds.
+    ///
+    /// Signing stays stopped meanwhile. If the node crashes first, the peers' reports of the slashing engage the brake again.
     StoreBrake(BrakeRecord),
     /// Delete a marker file, if it exists. If that fails, the next start merely repeats an unnecessary precaution.
     DeleteMarker(Marker),
@@ -190,7 +194,7 @@ pub enum Output {
     Verify {
         /// Identifies the job in the response.
         job: JobId,
-        /// The signatures.
+        /// The signatures to verify.
         items: Vec<Verify>,
     },
     /// Combine partial signatures and verify the results; respond with `Combined`.
@@ -211,7 +215,8 @@ pub enum Output {
 pub enum Marker {
     /// The doppelganger check has not ended.
     Doppelganger,
-    /// The ledger was created when this node replaced a Charon node. Until it is trusted, it may be missing that node's last signatures.
+    /// The slashing ledger was created when this node replaced a Charon node, so it may lack that node's last signatures. The marker is
+    /// deleted once the ledger has passed the rollback check.
     AfterCharon,
 }
 
@@ -249,7 +254,8 @@ pub enum Fetch {
     },
     /// Contributions of sync subcommittees.
     Contributions(Vec<WantedContribution>),
-    /// The data of a payload attestation for these validators. Request it once: the engine repeats this output until the data is final.
+    /// The data of a payload attestation for these validators. Do not poll the beacon node: the engine emits this fetch again until the
+    /// data is final.
     PayloadAttestation(Vec<GroupKey>),
 }
 
@@ -305,7 +311,7 @@ pub struct Verify {
 /// Partial signatures to combine.
 #[derive(Clone, Debug)]
 pub struct Combine {
-    /// The validator.
+    /// The validator's public key.
     pub key: GroupKey,
     /// The 32 bytes that are signed.
     pub signing_root: Root,

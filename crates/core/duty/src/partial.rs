@@ -12,7 +12,7 @@ use crate::Duty;
 /// Partial signatures of one node for one duty, at most one per validator.
 #[derive(Clone, Debug)]
 pub struct PartialSet {
-    /// The duty they are for.
+    /// The duty that the partial signatures are for.
     pub duty: Duty,
     /// The partial signatures, keyed by validator.
     pub partials: BTreeMap<GroupKey, Partial>,

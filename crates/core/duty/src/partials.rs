@@ -16,8 +16,8 @@ use crate::{Assignment, Combination, Combine, Duty, DutyKind, Partial, PartialSe
 #[derive(Debug, Default)]
 pub(crate) struct PartialSignatures {
     assignments: BTreeMap<Assignment, Gathered>,
-    /// The maximum number of entries in `assignments` (validator and subcommittee pairs) that one key share may sign. For a duty that only
-    /// one validator has, this keeps a peer from exhausting memory by sending signatures for many other validators.
+    /// For how many validators (or validator and subcommittee pairs) one key share may sign in this duty. A duty such as a proposal has a
+    /// single validator, and the limit keeps a peer from exhausting memory with signatures for many others.
     max_assignments: usize,
     /// Whether a share's signature may be replaced. This is true only for proposer preferences, because a reorganisation changes the
     /// block on which they depend.
@@ -41,8 +41,8 @@ struct Gathered {
     culprits: Box<[ShareIndex]>,
     /// The signing root that is being combined, and the number of partial signatures used.
     combining: Option<Box<(Root, usize)>>,
-    /// How many partial signatures were used in the last attempt to combine them, if that attempt identified no invalid one. The next
-    /// attempt waits for more signatures than this, because the same ones would fail again.
+    /// The number of partial signatures in the last attempt to combine that failed without identifying an invalid one. The same signatures
+    /// would fail again, so the next attempt waits until there are more.
     fruitless: usize,
     complete: Option<Box<Complete>>,
     /// Whether the beacon node accepted the complete signature.
@@ -104,7 +104,8 @@ pub(crate) enum Added {
     Known,
     /// The share has already signed a different message, or produced an invalid signature.
     Conflicting,
-    /// The key share has already signed for as many other validators (or subcommittees) as this duty allows.
+    /// The signature was rejected, because the key share has reached this duty's limit on how many validators (or subcommittees) it may
+    /// sign for.
     OtherValidator,
 }
 
@@ -170,8 +171,8 @@ impl PartialSignatures {
         others.count() >= self.max_assignments
     }
 
-    /// Returns the assignments that are ready to combine, and marks them as in progress. An assignment is ready if a threshold of shares
-    /// has signed one root that is neither combined nor being combined.
+    /// Returns a job for each validator (and subcommittee) whose partial signatures are ready to combine, and marks the job as in progress.
+    /// They are ready once a threshold of shares has signed the same root, unless that root is already combined or being combined.
     pub(crate) fn ready(&mut self, threshold: usize) -> Vec<(Assignment, Combine)> {
         let mut ready = Vec::new();
         for (assignment, gathered) in &mut self.assignments {
@@ -212,8 +213,8 @@ impl PartialSignatures {
         });
     }
 
-    /// Calls `remains` on each entry. If it returns a compact record, that record replaces the entry. Only the first call of this method
-    /// has an effect.
+    /// Saves memory by shrinking entries of `assignments`. If `remains` returns a `Settled` for an entry, that smaller value replaces the
+    /// entry. Only the first call of this method has an effect.
     fn settle(&mut self, remains: impl Fn(Assignment, &Gathered) -> Option<Settled>) {
         if self.settled.is_none() {
             let mut settled = Vec::with_capacity(self.assignments.len());
@@ -244,7 +245,7 @@ impl PartialSignatures {
             || self.settled(assignment).is_some_and(|settled| settled.signers.is_some())
     }
 
-    /// Notes that the result of combining will never arrive, so that combining may be tried again.
+    /// Abandons a combine job whose result will never arrive, so that a new job can start.
     pub(crate) fn give_up_combining(&mut self, assignment: &Assignment) {
         if let Some(gathered) = self.assignments.get_mut(assignment) {
             gathered.combining = None;
@@ -382,7 +383,7 @@ impl PartialSignatures {
 }
 
 impl Gathered {
-    /// The signing root and the message of one of the partial signatures.
+    /// Returns the signing root and the message that the partial signature `stored` is for.
     fn message<'a>(&'a self, stored: &'a Stored) -> (Root, &'a Signed) {
         let own = stored.message.as_deref().map(|(root, signed)| (*root, signed));
         let complete = self.complete.as_deref().map(|complete| (complete.root, &complete.signed));
@@ -421,10 +422,11 @@ impl Gathered {
         }
     }
 
-    /// Returns the signed message with this signing root. A full block is preferred to its bare root.
+    /// Returns the signed message with this signing root. If some shares sent a full block and others only the block's root, returns the
+    /// full block.
     ///
-    /// Fields that the signature does not cover may differ between key shares, and are taken from the first matching share. When it
-    /// publishes, the node prefers its own data for those fields.
+    /// Peers' copies may differ in fields that the signature does not cover. The first matching copy is returned. When publishing, the node
+    /// prefers its own data for those fields.
     fn over(&self, root: Root) -> Option<Signed> {
         let signed = self.messages().filter(|message| message.0 == root).map(|(_, signed)| signed);
         signed.min_by_key(|signed| matches!(signed, Signed::BlockRoot { .. })).cloned()

@@ -17,8 +17,8 @@ pub enum PeerMessage {
     Status(PeerStatus),
     /// A report on the sender's beacon nodes. Sent once per slot, to a newly connected peer, and when their checkpoints change.
     BeaconNodes(BeaconReport),
-    /// The cluster's validators that the sender knows to be slashed, and that its operator has not acknowledged. Sent with each status
-    /// while there are any, and limited to [`crate::MOST_REPORTED_SLASHINGS`].
+    /// The cluster's validators that the sender knows to be slashed, except slashings that the sender's operator has acknowledged. Holds at
+    /// most [`crate::MOST_REPORTED_SLASHINGS`] validators. Sent with every `Status` message unless empty.
     Slashed(BTreeSet<ValidatorIndex>),
     /// The sender wants to skip ahead to `round`. It keeps voting in its current round meanwhile.
     Skip {
@@ -48,7 +48,7 @@ pub enum PeerMessage {
     BlockRequest {
         /// The block's slot.
         slot: Slot,
-        /// The block.
+        /// The root of the requested block.
         root: Root,
     },
     /// The response to requests for a block: the block with its payload and blobs (before Gloas).
@@ -87,19 +87,20 @@ pub struct PeerStatus {
     pub failed: Vec<Duty>,
     /// Whether the sender's validator client signs only full blocks, so leaders must not blind theirs.
     pub needs_full_blocks: bool,
-    /// Whether the sender's latency to its nearest quorum is too high for a round to finish within the standard QBFT timer.
+    /// Whether the sender's latency is too high for a round to finish within the standard QBFT timer, even with the fastest peers that make
+    /// a quorum.
     pub has_slow_lines: bool,
     /// Whether the sender will shut down within seconds. It then also clears `votes_from`, which is all that older releases read.
     pub is_leaving: bool,
     /// When the status was sent, by the sender's clock.
     pub sent_at: Time,
-    /// A timestamp from which the receiver computes the round-trip time, by subtracting it from its own clock on arrival. It is the
-    /// `sent_at` of the receiver's latest status, plus the time since the sender received that status.
+    /// Lets the receiver measure the round-trip time, as arrival time minus `echo`. The sender takes `sent_at` from the last status that it
+    /// got from the receiver, and adds the time since that status arrived.
     pub echo: Option<Time>,
 }
 
 impl PeerStatus {
-    /// The maximum number of failed duties in a status.
+    /// The maximum length of the `failed` list in a `PeerStatus`.
     pub const MOST_FAILED: usize = 8;
 }
 

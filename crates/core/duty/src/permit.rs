@@ -17,7 +17,7 @@ const RETRY_MS: i64 = 500;
 /// messages on disk.
 #[derive(Debug)]
 pub(crate) enum PermitStatus {
-    /// The duty is not slashable, so it needs no permit.
+    /// The duty is not slashable, so the node signs without asking the slashing ledger.
     NotRequested,
     /// The permit has been requested.
     Requested,
@@ -56,7 +56,8 @@ impl PermitStatus {
         }
     }
 
-    /// Revokes the permits of validators for which the ledger turned out to be outdated.
+    /// Withdraws the permission to sign for these validators. Called when the ledger turns out to be outdated, because another process of
+    /// this node may have signed conflicting messages.
     pub(crate) fn revoke(&mut self, keys: &BTreeSet<GroupKey>) {
         if let PermitStatus::Granted { roots, refused } = self {
             let revoked = roots.extract_if(.., |key, _| keys.contains(key));

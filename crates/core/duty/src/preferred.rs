@@ -56,8 +56,7 @@ impl Preferred {
         self.published.get(&slot)?.last().map(|(_, one)| *one)
     }
 
-    /// Returns all published proposer preferences. Passing them to `publish` in the returned order rebuilds the same record of published
-    /// preferences.
+    /// Returns all published proposer preferences. To restore them in a new `Preferred`, pass them to `publish` in the returned order.
     pub fn all(&self) -> impl Iterator<Item = &(GroupKey, SignedProposerPreferences)> {
         self.published.values().flatten()
     }
@@ -67,14 +66,14 @@ impl Preferred {
         self.of_peers.entry(signed.proposal_slot).or_default().insert(peer, signed);
     }
 
-    /// Whether this node should sign the gas limit from the validator's registration instead of the scheduled gas limit in `wanted`. True
-    /// if no preferences are published yet, and a peer has signed the same preferences with any other limit.
+    /// Whether this node should fall back from the scheduled gas limit in `wanted` to the gas limit in the validator's registration. True
+    /// if no preferences are published yet, and a peer has signed preferences that differ from `wanted` only in the gas limit.
     ///
-    /// Some signers do not use the scheduled limit: earlier releases, validator clients, and nodes whose beacon node has a different
-    /// schedule. The registered limit is the only one that all nodes know, and preferences with that limit are better than none.
+    /// Earlier releases and validator clients do not use the scheduled limit, and a peer's beacon node may have a different schedule. Only
+    /// the registered limit is known to all nodes, and preferences with that limit are better than none.
     ///
-    /// It does not matter how many peers signed the scheduled limit, because their signatures may be invalid. Call this only after the
-    /// peers have had time to sign, or the fastest peer decides alone.
+    /// Peers that signed the scheduled limit are not counted, because their signatures may be invalid. Call this only after the peers have
+    /// had time to sign. Otherwise the result depends only on the fastest peer.
     pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {
         let has_other_limit = |signed: &ProposerPreferences| {
             signed != wanted
@@ -84,7 +83,7 @@ impl Preferred {
         self.published_for(wanted).is_none() && of_peers.any(has_other_limit)
     }
 
-    /// Forgets everything about earlier slots.
+    /// Drops the proposer preferences for slots before `slot`, both the published ones and those that peers have signed.
     pub fn forget_before(&mut self, slot: Slot) {
         self.published = self.published.split_off(&slot);
         self.of_peers = self.of_peers.split_off(&slot);

@@ -37,7 +37,7 @@ pub(crate) struct Presence {
 #[derive(Debug, Default)]
 struct Peer {
     connected_at: Option<Time>,
-    /// The latest status on this connection, and when it came.
+    /// The peer's latest status message on the current connection, and when it arrived.
     status: Option<(Time, PeerStatus)>,
     /// Whether the peer spoke the fast protocol on its last connection.
     was_fast: bool,
@@ -55,9 +55,10 @@ impl Peer {
         self.status.is_none() && self.connected_at.is_some_and(|at| now >= at.plus_ms(SILENCE_MS))
     }
 
-    /// Whether the peer is treated as speaking only Charon's protocol. After a reconnect, a peer that previously spoke the fast protocol
-    /// gets time to send its first status. Without this grace period, a block that the peer requests right after reconnecting would be sent
-    /// in full, with its blobs.
+    /// Whether the peer is treated as speaking only Charon's protocol.
+    ///
+    /// A peer that spoke the fast protocol before it reconnected gets a grace period to send its first status message. Otherwise this node
+    /// would fall back to Charon's protocol right after the reconnect, and send the peer a requested block in full, with its blobs.
     fn is_old(&self, now: Time) -> bool {
         self.is_surely_old(now) || (self.connected_at.is_some() && self.status.is_none() && !self.was_fast)
     }
@@ -88,7 +89,7 @@ impl Presence {
     }
 
     /// Records a peer's status message. Returns true if the status may change which consensus instances the peer takes part in, or whether
-    /// consensus should use the slow QBFT timer.
+    /// consensus needs longer round timers because of high latency.
     pub(crate) fn note_status(&mut self, peer: PeerIndex, mut status: PeerStatus, now: Time) -> bool {
         let peer = self.peers.entry(peer).or_default();
         if let Some(round_trip_ns) =
@@ -107,11 +108,10 @@ impl Presence {
         is_new
     }
 
-    /// Records that the peer sent a vote or a signature. If the peer's last status has expired, the peer is running but no longer sends
-    /// statuses, so it is treated as speaking only Charon's protocol.
+    /// Records that the peer sent a vote or a signature. Peers on the fast protocol also send a status message every second. So if this
+    /// peer's last status has expired, the peer is treated as speaking only Charon's protocol.
     ///
-    /// This happens if the peer restarted with other software, and a status from its previous process was handled only after the new
-    /// connection opened.
+    /// This happens when a peer restarts with other software, and a late status from its old process is attributed to the new connection.
     pub(crate) fn note_activity(&mut self, peer: PeerIndex, now: Time) {
         if let Some(peer) = self.peers.get_mut(&peer)
             && peer.status.is_some()
@@ -141,9 +141,11 @@ impl Presence {
         self.those(move |peer| peer.status(now).is_some())
     }
 
-    /// Returns the peers from which to request a missing consensus value, best first. First come the `senders`, which delivered votes for
-    /// the value. Next come the peers that are sending status messages, which shows that they speak the fast protocol. Last come newly
-    /// connected peers whose first status may still be in flight, since a vote can arrive before that status.
+    /// Returns the peers from which to request a missing consensus value, best first:
+    ///
+    /// 1. The `senders`, which delivered votes for the value.
+    /// 2. Peers that send periodic status messages, and so speak the Phalanx-only fast protocol.
+    /// 3. Newly connected peers, whose first status message may still be in flight.
     pub(crate) fn peers_to_query(&self, senders: &[PeerIndex], now: Time) -> Vec<PeerIndex> {
         let rank = |(index, peer): (&PeerIndex, &Peer)| {
             let place = senders.iter().position(|sender| sender == index);
@@ -158,7 +160,7 @@ impl Presence {
         ranked.into_iter().map(|(_, _, index)| index).collect()
     }
 
-    /// The connected peers that are not known to speak the fast protocol.
+    /// Returns the connected peers that are treated as speaking only Charon's protocol, and not the Phalanx-only fast protocol.
     pub(crate) fn old(&self, now: Time) -> impl Iterator<Item = PeerIndex> {
         self.those(move |peer| peer.is_old(now))
     }

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The priority topic that lists the protocol suite versions that a node supports.
+/// In Charon's priority protocol, the name of the list of versions that a node supports.
 pub const VERSIONS: &str = "version";
-/// The priority topic that lists the protocols that a node supports.
+/// In Charon's priority protocol, the name of the list of protocols that a node supports.
 pub const PROTOCOLS: &str = "protocol";
 /// The priority topic that lists the block types that a node accepts.
 pub const PROPOSALS: &str = "proposal";
@@ -20,7 +20,7 @@ pub const MAX_TOPICS: usize = 100;
 /// One peer's ranked preferences for each topic, such as versions and protocols.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerPriorities {
-    /// The peer's libp2p ID in base58. Peers are scored in the order of this ID.
+    /// The peer's libp2p ID in base58. Scoring processes the peers in the order of their IDs, which breaks ties between equal scores.
     pub peer_id: String,
     /// The duty for which the nodes are exchanging their priorities.
     pub duty: crate::Duty,
@@ -31,7 +31,7 @@ pub struct PeerPriorities {
 /// The priorities of one peer on one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// The topic.
+    /// The name of the ranked list, such as `version` or `protocol`.
     pub topic: String,
     /// The supported options, most preferred first.
     pub priorities: Vec<String>,
@@ -49,21 +49,22 @@ pub struct SignedPriorities {
 /// The priorities that the peers have in common, as proposed by a leader, with the reports that they were computed from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonPriorities {
-    /// The priorities that peers reported to the leader.
+    /// The peers' signed, ranked lists of the versions, protocols and block types that they support, as received by the leader.
     pub reports: Vec<SignedPriorities>,
     /// The scored priorities for each topic, computed from `reports`.
     pub topics: Vec<Scored>,
 }
 
 impl CommonPriorities {
-    /// Returns the common priorities for `topic`, most preferred first.
+    /// Returns the options that enough peers support for `topic`, most preferred first. For example, the topic `PROTOCOLS` yields
+    /// protocols.
     pub fn on(&self, topic: &str) -> impl Iterator<Item = &str> {
         let topic = self.topics.iter().find(|scored| scored.topic == topic);
         topic.into_iter().flat_map(|scored| scored.priorities.iter().map(|(priority, _)| priority.as_str()))
     }
 
-    /// Returns the libp2p IDs of the peers that do not accept builder blocks. These are the peers whose signed priorities have a list of
-    /// block types without the builder type.
+    /// Returns the libp2p IDs of the peers that do not accept builder blocks. Such a peer has reported its accepted block types, and
+    /// `BUILDER` is not among them.
     pub fn against_builders(&self) -> BTreeSet<&str> {
         let takes_none =
             |topic: &Topic| topic.topic == PROPOSALS && !topic.priorities.iter().any(|kind| kind == BUILDER);
@@ -74,14 +75,14 @@ impl CommonPriorities {
             .collect()
     }
 
-    /// Whether so many peers reject builder blocks that the rest cannot reach the threshold. The leader chooses whose priorities to
-    /// include, so an omitted peer counts as accepting builder blocks.
+    /// Whether so many peers reject builder blocks that the rest cannot reach the threshold. A peer without an entry in `reports` counts as
+    /// accepting them, because the consensus leader may have left that entry out.
     pub fn rules_out_builders(&self, peers: usize, threshold: usize) -> bool {
         self.against_builders().len() > peers.saturating_sub(threshold)
     }
 
-    /// Whether this result is valid: every peer's signed priorities in `reports` are for `duty`, and scoring them again gives the scores in
-    /// `topics`. The order of the topics does not matter.
+    /// Checks a leader's result by recomputing it. Every entry in `reports` must be for `duty`, and the scores computed from `reports` must
+    /// equal those in `topics`. The order of `topics` does not matter.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
         let reported: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
@@ -98,13 +99,13 @@ impl CommonPriorities {
 /// The priorities for one topic that enough peers share, with their scores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scored {
-    /// The topic.
+    /// The name of the ranked list that was scored, such as `version` or `protocol`.
     pub topic: String,
     /// The priorities with their scores, highest first.
     pub priorities: Vec<(String, i64)>,
 }
 
-/// Why priorities cannot be scored.
+/// Why the peers' ranked lists of versions, protocols and block types cannot be merged into one ranking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PriorityError {
     /// No peer sent its priorities.
@@ -130,7 +131,8 @@ pub enum PriorityError {
     TooManyPriorities,
 }
 
-/// Scores the priorities that at least `minimum` peers list, by their position in each list. Topics are ordered by `topic_hash`.
+/// Merges the peers' ranked lists into one ranking for each topic, such as versions or protocols. An option is kept if at least `minimum`
+/// peers list it, and scores more the earlier they list it. The result is ordered by `topic_hash`.
 ///
 /// # Errors
 /// No peer sent priorities, or a peer's priorities are invalid; see [`PriorityError`].

@@ -17,7 +17,7 @@ pub enum Reason {
     Expired,
     /// The local beacon node did not deliver the value that was to be agreed on.
     BeaconNodeSilent,
-    /// Too few peers took part for a decision.
+    /// Consensus reached no decision, because too few peers took part.
     Undecided,
     /// Too few partial RANDAO reveals for a block.
     RandaoIncomplete,
@@ -49,9 +49,10 @@ pub enum Reason {
     WrongSlot,
     /// The source or target epoch is wrong for the slot.
     WrongEpoch,
-    /// Source or target differ from those of the local beacon node.
+    /// The attestation's source or target checkpoint differs from the local beacon node's.
     CheckpointsDiffer,
-    /// The beacon nodes returned attestation data, but have not confirmed a source and target.
+    /// The beacon nodes returned attestation data, but too few of them have agreed on its source and target checkpoints to satisfy this
+    /// node's settings.
     CheckpointsUnconfirmed,
     /// This node's beacon nodes contradict the decided source checkpoint. Checked only if the signing threshold is larger than the
     /// consensus quorum, since otherwise the quorum can sign without this node.
@@ -68,8 +69,7 @@ pub enum Reason {
     WrongRandao,
     /// The block pays a fee recipient other than the cluster's.
     WrongFeeRecipient,
-    /// The block pays the wrong fee recipient, and the cluster had not announced the right fee recipient by publishing proposer
-    /// preferences.
+    /// The block pays the wrong fee recipient. The cluster had published no proposer preferences, which would have announced the right one.
     NoPreferences,
     /// Signing the value would be slashable.
     LedgerRefusesValue,
@@ -85,7 +85,7 @@ pub enum Reason {
     AttestationUndecided,
     /// The nodes signed different head blocks in their sync committee messages.
     HeadsDiffer,
-    /// The sync committee message that a contribution builds on is not complete.
+    /// A sync contribution needs the cluster's sync committee message, but that message's partial signatures have not been combined.
     SyncMessageIncomplete,
     /// The contribution is for a different block than the cluster's sync committee message.
     OtherBlock,
@@ -115,16 +115,17 @@ pub enum Reason {
     BlockOptimistic,
     /// The attestation or payload attestation disagrees with the local beacon node about the block's payload.
     PayloadDiffers,
-    /// The attestation claims that the payload of a block of its own slot was present.
+    /// The attestation votes for a block of the same slot, and claims that the block's payload was present. The payload cannot be present
+    /// that early.
     PayloadTooEarly,
-    /// The proposed common priorities do not follow from the priorities that peers reported.
+    /// The leader's list of commonly supported versions, protocols and block types does not follow from the peers' reports.
     WrongPriorities,
     /// The numbers of blobs and proofs do not match the block's commitments.
     BlobsMissing,
     /// The block's parent is too old. The block would skip two blocks of the local beacon node's chain, or one block that arrived in time
     /// for its slot's attestations.
     StaleParent,
-    /// The block leaves out its parent's payload, on which the local beacon node's block builds.
+    /// The proposed block drops its parent's payload, whereas the local beacon node builds on that payload.
     ParentPayloadDropped,
     /// The block's bid or payload pays too little.
     PaysTooLittle,

@@ -33,14 +33,14 @@ pub type PeerWatermarks = BTreeMap<PeerIndex, Watermarks>;
 /// A node's record of its peers' signatures, in the form that is stored on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerMemory {
-    /// The highest signatures seen from each peer.
+    /// For each peer and validator, the highest epochs and slot that the peer was seen to sign.
     pub seen: PeerWatermarks,
     /// The time since which the node has been running and recording its peers' signatures. A short restart does not reset it.
     pub since: Time,
     /// The time since which each peer's messages have arrived without a gap. Lists only the peers that were still in contact when this
     /// record was saved.
     pub linked: BTreeMap<PeerIndex, Time>,
-    /// When this record was saved. It covers no later signatures.
+    /// When this `PeerMemory` was saved. Signatures that peers sent after this time are not in `seen`.
     pub until: Time,
 }
 
@@ -53,14 +53,17 @@ pub struct InstanceId {
     pub nonce: [u8; 16],
 }
 
-/// The rollback check's periodic request, which a node sends to each peer twice a slot.
+/// Requests what the recipient has seen from this node: the highest signed epochs and slot, and any duplicate process. The rollback check
+/// sends this query to each peer twice a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatermarkQuery {
     /// The process that sends the query.
     pub instance: InstanceId,
-    /// A copy of the timestamp in the recipient's last reply. It proves that the sender of this query was running at that time.
+    /// The timestamp from the recipient's last reply, echoed back. Only a process that received that reply can know it, so it proves that
+    /// the sender was running at that time.
     pub echo: Option<Time>,
-    /// Whether the sender wants the highest signatures that the recipient has seen from it. The sender checks its own ledger against them.
+    /// Whether the reply should include the highest epochs and slot that the recipient has seen the sender sign. The sender checks its own
+    /// slashing ledger against them.
     pub wants_watermarks: bool,
 }
 
@@ -75,7 +78,7 @@ pub struct WatermarkReply {
     pub since: Option<Time>,
     /// The start of the replying peer's uninterrupted contact with the querying node. Older releases do not report this.
     pub linked_since: Option<Time>,
-    /// If the querying node is running as several processes, the oldest of them other than the one that sent the query.
+    /// The ID of another process that is running with the querying node's identity, if any. If there are several, this is the oldest.
     pub duplicate: Option<InstanceId>,
 }
 
@@ -88,23 +91,25 @@ pub struct WatermarkQueryId(pub u64);
 #[derive(Debug)]
 pub(crate) struct RollbackCheck {
     pub(crate) instance: InstanceId,
-    /// The highest signatures seen from each peer. Only checked partial signatures count, so the size is bounded by peers × validators.
+    /// For each peer and validator, the highest epochs and slot that the peer was seen to sign. Only partial signatures that passed this
+    /// node's checks count, so the size is bounded by peers × validators.
     seen: PeerWatermarks,
     /// The time since which this node has been running and recording its peers' signatures. A short restart does not reset it.
     recording_since: Time,
     links: Links,
     /// The start time of each peer's current process, as reported by that process.
     peers_began: BTreeMap<PeerIndex, Time>,
-    /// The highest signatures that this process has sent to peers.
+    /// For each validator, the highest epochs and slot of the partial signatures that this process has sent to peers.
     sent: Watermarks,
-    /// The highest signatures that another process made with this node's shares. The ledger learned of them from peers.
+    /// For each validator, the highest epochs and slot that another process has signed with this node's key shares. Peers reported these
+    /// signatures, and the ledger was updated from their reports.
     foreign: Watermarks,
     pub(crate) duplicates: DuplicateDetector,
     pub(crate) trust: Trust,
     /// What this node was allowed to sign when `poll_clearance_change` last ran.
     previous_clearance: Clearance,
-    /// Whether the latest attestation was withheld because its source epoch is so low that it could surround an attestation missing from
-    /// the ledger. This risk ends once the chain justifies a later source epoch.
+    /// Whether the latest attestation was withheld because of a low source epoch. The ledger may have lost an earlier attestation, and the
+    /// new one could surround it, which is slashable. The risk ends once the chain justifies a later epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
     /// The timestamp in each peer's latest reply, by that peer's clock. The next query to the peer echoes this timestamp.
@@ -136,10 +141,10 @@ impl RollbackCheck {
         }
     }
 
-    /// Loads the highest signatures that this node had seen from each peer, as saved before the restart.
+    /// Loads the highest epochs and slots that this node had seen each peer sign, as saved before the restart.
     ///
-    /// If the node was down for at most `max_downtime_ns`, its peers resend the signatures that it missed. The record then has no gap, so
-    /// it still counts as complete since `memory.since`, and not just since the restart.
+    /// If the node was down for at most `max_downtime_ns`, its peers resend the signatures that it missed. The node then counts as having
+    /// recorded them without a gap since `memory.since`. After a longer downtime, recording counts from the restart.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -166,8 +171,8 @@ impl RollbackCheck {
         self.peers_began.insert(peer, query.instance.began);
     }
 
-    /// Records the time since which the peer has seen all our signatures. This is the later of `peer_recording_since`, when the peer
-    /// started recording signatures, and `linked_since`, when its unbroken link to this node started.
+    /// Stores two times from a peer's reply: when the peer started recording signatures (`peer_recording_since`), and since when it has
+    /// been in uninterrupted contact with this node (`linked_since`). The peer has seen everything that this node signed after both times.
     pub(crate) fn note_peer_coverage(
         &mut self,
         peer: PeerIndex,
@@ -183,7 +188,8 @@ impl RollbackCheck {
         self.trust.set_linked_since(peer, linked_since);
     }
 
-    /// Records a signature that this process sends to its peers.
+    /// Records the epochs or slot of a partial signature that this process sends to its peers. When a peer later reports that signature, it
+    /// is then not mistaken for another process's.
     pub(crate) fn note_sent(&mut self, key: GroupKey, highest: Watermark) {
         raise(&mut self.sent, key, highest);
     }
@@ -230,12 +236,13 @@ impl RollbackCheck {
         &self.seen
     }
 
-    /// Returns the total number of peer watermarks that this node holds.
+    /// Returns for how many (peer, validator) pairs this node stores the highest signed epochs and slot.
     pub(crate) fn watermark_count(&self) -> usize {
         self.seen.values().map(Watermarks::len).sum()
     }
 
-    /// Returns the reply to a peer's query.
+    /// Builds the reply to a peer's rollback check query. It reports any duplicate process of that peer and, if requested, the highest
+    /// epochs and slot that this node has seen the peer sign.
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
         let wants_watermarks = query.wants_watermarks;
         // The watermarks are the peer's highest signatures that this node has seen.
@@ -254,11 +261,10 @@ impl RollbackCheck {
         }
     }
 
-    /// Returns the periodic query for a peer.
+    /// Builds the periodic rollback check query for a peer.
     ///
-    /// The query's `echo` field repeats the timestamp of the peer's last reply. The echo proves that this process was running at that time.
-    /// So the peer can detect if two processes of our node run at once. The `wants_watermarks` field is true until the peer has reported what it saw us
-    /// sign.
+    /// `echo` repeats the timestamp of the peer's last reply. From the echoes, the peer learns when each process of this node was running,
+    /// and can detect two that run at once. `wants_watermarks` is true until the peer has reported what it saw this node sign.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,

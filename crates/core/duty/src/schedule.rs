@@ -36,7 +36,7 @@ pub(crate) struct Schedule {
     /// suggests that the response has changed.
     requested: BTreeMap<Epoch, Time>,
     retries: Retries,
-    /// An epoch whose unknown duties a validator client is already waiting for, so they are requested without delay.
+    /// An epoch whose duties are to be requested without delay, because a validator client is already waiting for them.
     demanded: Option<Epoch>,
     head: Option<Head>,
     /// The latest block that became a verified (non-optimistic) head before its slot's attestations were due.
@@ -215,9 +215,10 @@ impl Schedule {
         is_repeated && self.head.is_some_and(contradicts)
     }
 
-    /// Handles a response that is missing some of the epoch's duties, and schedules a retry if they are needed in this slot. An epoch's
-    /// last slot needs the next epoch's sync committee. Under Gloas it also needs the next proposers, whose preferences are sent ahead of
-    /// their slots.
+    /// Handles a beacon node response that lacks some of the duties of `epoch`. Schedules a retry if the current slot needs those duties.
+    ///
+    /// The last slot of an epoch already needs the next epoch's sync committee. Under Gloas it also needs the next epoch's proposers, whose
+    /// preferences are sent in advance.
     pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, is_needed_ahead: bool) {
         let slot = window.slot_at(now);
         let is_present = epoch == window.spec().epoch_of(slot);
@@ -245,8 +246,8 @@ impl Schedule {
         }
     }
 
-    /// Whether the validators for this duty came from a lagging beacon node. Always false for sync committee duties, which are known a day
-    /// ahead.
+    /// Whether the beacon node was lagging when it reported which validators have this duty. Always false for sync committee duties, which
+    /// are known a day ahead.
     pub(crate) fn is_from_lagging_node(&self, window: &Window, duty: Duty) -> bool {
         let is_shuffled = match resolved_with(duty.kind) {
             DutyKind::Proposer | DutyKind::PayloadAttestation => true,
@@ -470,8 +471,8 @@ impl Schedule {
     }
 }
 
-/// Returns which list of duties from the beacon node shows the validators that have duties of `kind`. For example, the proposer duties also
-/// show who signs a RANDAO reveal.
+/// Maps `kind` to the kind of beacon node duty list that names its validators. For example, `Randao` maps to `Proposer`, because the
+/// proposer signs the RANDAO reveal.
 fn resolved_with(kind: DutyKind) -> DutyKind {
     match kind {
         DutyKind::Proposer

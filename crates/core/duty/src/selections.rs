@@ -10,7 +10,7 @@ use qbft::Time;
 
 use crate::{Assignment, Duty, DutyKind, RequestId, Signed};
 
-/// The maximum number of pending requests. Some clients send one for each validator and slot.
+/// The maximum number of validator client requests that may wait for selection proofs. Some clients send one for each validator and slot.
 const MAX_HELD: usize = 16_384;
 
 /// The validator client's requests that are waiting for complete selection proofs.
@@ -21,7 +21,7 @@ pub(crate) struct Selections(BTreeMap<RequestId, Held>);
 struct Held {
     selection_request: SelectionRequest,
     respond_by: Time,
-    /// The proofs that are not complete yet.
+    /// The selection proofs that this request is still waiting for, because their partial signatures have not been combined yet.
     missing: BTreeSet<(Duty, Assignment)>,
 }
 
@@ -109,7 +109,7 @@ impl Selections {
         self.0.insert(request, Held { selection_request, respond_by, missing });
     }
 
-    /// Marks these proofs as complete. Removes and returns the requests that now have all their proofs.
+    /// Marks these selection proofs as combined. Removes and returns the validator client's requests that now have all their proofs.
     pub(crate) fn completed(
         &mut self,
         complete: &[(Duty, Assignment)],

@@ -22,7 +22,7 @@ pub(crate) struct DutyState {
     pub(crate) signatures: PartialSignatures,
     /// The validator client's requests that are waiting for the consensus decision.
     pub(crate) requests: Vec<(RequestId, ClientQuery)>,
-    /// A delayed step specific to this kind of duty, and when it is due.
+    /// A step that is scheduled for later, such as sending the payload envelope or refetching payload attestation data, and when it is due.
     pub(crate) planned: Option<(PlannedStep, Time)>,
     /// For a proposal: the full blocks that correspond to blinded ones.
     pub(crate) whole_blocks: WholeBlocks,
@@ -31,8 +31,8 @@ pub(crate) struct DutyState {
     pub(crate) lacks_envelope: bool,
     /// For sync committee messages: the head that each node would sign.
     pub(crate) sync_heads: SyncHeads,
-    /// Why this node held back its request for the ledger's permit to sign. Set only if the delay lasted beyond the duty's slot, by which
-    /// time the validator client had stopped waiting.
+    /// Why this node delayed asking the slashing ledger for permission to sign. Set only if the delay outlasted the duty's slot, so that
+    /// the validator client had already stopped waiting.
     pub(crate) withheld_too_long: Option<Reason>,
     /// Whether none of this node's beacon nodes was healthy when the cluster decided.
     pub(crate) is_decided_while_unhealthy: bool,
@@ -40,7 +40,8 @@ pub(crate) struct DutyState {
     expected: BTreeMap<Assignment, bool>,
     /// When each of the duty's steps finished. Used to explain a missed duty.
     pub(crate) times: Times,
-    /// The peers that signed for an expected assignment after the deadline.
+    /// The peers whose partial signature arrived after the deadline, each with the validator that it signed for. Covers only the validators
+    /// in `expected`.
     late: BTreeSet<(Assignment, PeerIndex)>,
 }
 
@@ -53,7 +54,7 @@ pub(crate) struct Times {
     pub(crate) decided: Option<Time>,
     /// When the permit was requested.
     pub(crate) permit_requested: Option<Time>,
-    /// When the ledger wrote the permit.
+    /// When the slashing ledger recorded the decided value on disk, which allows the node to sign it.
     pub(crate) permitted: Option<Time>,
     /// When the first signature was combined.
     pub(crate) complete: Option<Time>,
@@ -67,11 +68,10 @@ pub(crate) enum Phase {
     Idle,
     /// The duty is due, but none of the cluster's validators is known to be selected as an aggregator.
     AwaitingSelection,
-    /// The payload attestation is due, but the local beacon node has not yet returned data that can no longer change. The payload or its
-    /// blobs may still arrive.
+    /// The payload attestation is due, but the local beacon node's data is not final yet. The payload or its blobs may still arrive.
     AwaitingBlock,
-    /// The payload attestation is due, but the local beacon node saw no block for the slot in time. This node joins consensus on it only if
-    /// a peer starts it.
+    /// The payload attestation is due, but the local beacon node saw no block for the slot in time. This node does not start consensus for
+    /// the duty, but joins if a peer does.
     WithoutBlock,
     /// Consensus is running.
     Agreeing,
@@ -88,8 +88,9 @@ pub(crate) enum PlannedStep {
     FetchPayloadVote,
     /// Retries choosing the head for the sync committee messages.
     ChooseSyncHead,
-    /// Sends the peers the payload envelope of the decided block, which this node built. The envelope normally follows this node's block
-    /// signature. This step stops waiting for that signature, because peers' validator clients may need the envelope before they sign.
+    /// Sends the peers the payload envelope of the decided block, which this node built. The envelope is normally sent once this node has
+    /// signed the block. This step sends it without that signature, because peers' validator clients may need the envelope before they
+    /// sign.
     SendEnvelope,
     /// Requests a copy of the decided block, which has not appeared on the chain.
     RequestBlock,
@@ -151,8 +152,8 @@ impl DutyState {
         is_new
     }
 
-    /// Changes which validator is expected to do this duty. Returns false if no validator was expected, or if the expected one has already
-    /// done the duty.
+    /// For a duty with a single validator, such as a proposal: replaces the validator that is expected to sign with `assignment`. Returns
+    /// false if no validator was expected, or if the expected one has already done the duty.
     pub(crate) fn reassign(&mut self, assignment: Assignment) -> bool {
         let Some(previous) = self.expected.first_entry() else { return false };
         let is_done = *previous.get();
@@ -188,7 +189,7 @@ impl DutyState {
         self.late.range((assignment, PeerIndex(0))..=(assignment, PeerIndex(u8::MAX))).map(|(_, peer)| *peer)
     }
 
-    /// Clears the expected assignments once the duty's outcome has been reported.
+    /// Forgets which validators were expected to sign. Called once the duty's outcome has been reported.
     pub(crate) fn close(&mut self) {
         self.expected.clear();
     }

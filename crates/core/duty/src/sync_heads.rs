@@ -20,7 +20,8 @@ pub(crate) struct SyncHeads {
     pub(crate) wait_until: Option<Time>,
     /// The head that this node's validator client has been given.
     pub(crate) chosen: Option<Root>,
-    /// Whether this node has sent its validator client a head event for a block that peers have but the local beacon node lacks.
+    /// Whether this node has announced the peers' head to its validator client, as a head event. It does so when the peers have the slot's
+    /// block and the local beacon node does not.
     pub(crate) is_passed_on: bool,
 }
 
@@ -43,9 +44,11 @@ pub(crate) struct Choice<'a> {
 impl SyncHeads {
     /// Returns the head for the sync committee messages to sign, or `None` if it is better to wait.
     ///
-    /// Nodes that had the slot's block signed it immediately and cannot change their choice. So the remaining nodes converge on the newest
-    /// head. A node signs a head that it does not have only if f + 1 nodes have verified it. It never signs a head that its own execution
-    /// client has yet to verify.
+    /// The nodes must sign the same head. Those that had the slot's block have already signed it and cannot change their choice, so the
+    /// others must move to the newest head.
+    ///
+    /// A node signs a head that it does not have only if f + 1 nodes have verified it. It never signs a head that its own execution client
+    /// has yet to verify.
     pub(crate) fn choose(&self, choice: &Choice<'_>) -> Option<Root> {
         let own = choice.own.root;
         if choice.own.slot == Some(choice.slot) || self.support(own) >= choice.threshold {
@@ -78,8 +81,8 @@ impl SyncHeads {
         self.claims.values().filter(|claim| claim.root == root).count()
     }
 
-    /// Returns the block's slot according to the nodes that announced it. The f highest claims are ignored if there are more than f, so
-    /// that Byzantine peers cannot pass off an old block as new.
+    /// Returns the block's slot, as reported by the nodes that announced the block. Takes the (f + 1)-th highest report, so that Byzantine
+    /// peers cannot pass off an old block as new. With fewer reports, takes the lowest.
     fn slot_of(&self, root: Root, choice: &Choice<'_>) -> Slot {
         let claims = self.claims.values().filter(|claim| claim.root == root);
         let mut slots: Vec<Slot> = claims.filter_map(|claim| claim.slot).collect();

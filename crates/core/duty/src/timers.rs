@@ -7,7 +7,7 @@ use crate::permit::PermitStatus;
 use crate::state::DutyState;
 use crate::window::Window;
 
-/// A timer of one duty.
+/// The kinds of timer that the engine can set for a duty: round timeouts, retries and other deadlines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timer {
     /// The protocol's round timer, which ends the current consensus round.
@@ -31,7 +31,7 @@ pub(crate) enum Timer {
     ValueRequest,
     /// Fires when the duty's `PlannedStep` is due.
     Step,
-    /// Fires to retry the permit request after the ledger failed to write.
+    /// Fires to ask the slashing ledger again for permission to sign, after the ledger's disk write failed.
     PermitRetry,
     /// Fires when the validator client's pending requests time out.
     ResponseDeadline,

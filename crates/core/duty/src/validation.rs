@@ -83,11 +83,10 @@ pub(crate) struct AttesterView<'a> {
     pub(crate) own: Option<&'a AttestationData>,
     /// The status of the proposed head block in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) head: Option<BlockStatus>,
-    /// The target checkpoint root on the proposed head's branch. Set only if, according to the local beacon node, the proposed head is on a
-    /// different branch from that node's own head.
+    /// The root of the target checkpoint on the proposed head's branch. Set only if the local beacon node is following a different branch.
     pub(crate) checkpoint_of_head: Option<Root>,
-    /// Whether the proposed target is acceptable even if it differs from the local one. This requires that the local beacon nodes have
-    /// verified the target block as their head.
+    /// Whether the proposed target is acceptable even if it differs from the local one. True only if the target block is, or was, the
+    /// verified head of the local beacon nodes.
     pub(crate) is_target_tolerated: bool,
     /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then leave out
     /// validators that are on duty, and any head is accepted unless the local beacon node knows it to be unverified.
@@ -140,9 +139,10 @@ fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) 
     }
 }
 
-/// Validates the attestation's index, which from Gloas on states whether the head block's payload was present. The payload of a block from
-/// the attestation's own slot cannot be present yet, and the network rejects an attestation that claims it is. Honest nodes may see an
-/// older block's payload at different times.
+/// Validates `data.index`, which from Gloas on states whether the head block's payload was present.
+///
+/// If the head is from the attestation's own slot, its payload cannot be present yet, and the network rejects that claim. For an older
+/// head, honest nodes may disagree, so the index must match this node's own only until the relaxed rules apply.
 fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_same_block = data.beacon_block_root == own.beacon_block_root;
     if is_same_block && data.index != own.index && !view.is_late {

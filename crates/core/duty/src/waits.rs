@@ -8,11 +8,12 @@ use crate::doppelganger::is_sign_of_life;
 pub use crate::window::Window;
 use crate::{DutyKind, Reason};
 
-/// Returns why non-slashable signatures of this kind must not be made at present, if there is a reason. Beacon nodes may count such
-/// messages as validator liveness, so the doppelganger check holds them back.
+/// Returns why the node must not sign non-slashable messages of this kind at present, or `None` if it may.
 ///
-/// The brake, which stops signing after a slashing, holds back the same kinds. Otherwise a peer restored from a backup would never see an
-/// epoch without activity, and its doppelganger check would not end.
+/// Beacon nodes may count such messages as validator liveness, so the node does not sign them during a doppelganger check.
+///
+/// Nor does it sign them while the brake has stopped signing after a slashing. A peer restored from a backup waits for an epoch without
+/// validator activity to end its doppelganger check, and would never see one.
 pub fn holds_back(brake: &Brake, check: Option<&DoppelgangerCheck>, kind: DutyKind) -> Option<Reason> {
     if !is_sign_of_life(kind) {
         return None;

@@ -9,6 +9,7 @@ pub enum BackupNeed {
     NewShares,
     /// The last backup contains a previous cluster lock.
     NewLock,
-    /// The last backup was made by an older release and has no recovery key, so it does not survive a change to the cluster.
+    /// The last backup was made by an older release. It lacks the recovery key that decrypts later key shares stored at peers, so it
+    /// becomes useless once the cluster changes.
     NoRecoveryKey,
 }

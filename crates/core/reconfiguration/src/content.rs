@@ -42,12 +42,12 @@ pub enum Content {
         epoch: Epoch,
         /// The validators to sign exits for.
         validators: Vec<Exiting>,
-        /// The public key to which the signatures are encrypted.
+        /// The author's public key, to which each operator encrypts its partial exit signatures.
         recipient: String,
     },
     /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
-    /// Validators sign nothing for this change, so each operator releases zero partial signatures.
+    /// Validators sign nothing for this change, so each operator's `Signatures` message holds an empty list.
     Builders(BuilderList),
     /// Adds validators.
     Validators(Vec<NewValidators>),
@@ -292,9 +292,10 @@ impl Content {
         Ok(self.check_ceremony(lock)?.map(|(definition, _)| definition))
     }
 
-    /// Checks a change, and returns who has to approve it. `created` is the time of the suggestion, in Unix seconds. A change with a
-    /// ceremony needs the approval of every *dealer*: an operator who contributes key shares. Any other change needs the approval of a
-    /// threshold of the operators.
+    /// Validates this cluster change, and returns who has to approve it. `created` is when it was suggested, in Unix seconds.
+    ///
+    /// A change with a key ceremony needs the approval of every operator who contributes key shares to the ceremony. Any other change needs
+    /// the approval of a threshold of the operators.
     ///
     /// # Errors
     /// The change is impossible for this lock, or exceeds a limit.

@@ -11,7 +11,7 @@ use crate::message::{Body, Id, Kind, SignedMessage, Suggestion};
 /// The state of a suggestion at this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// The suggestion is waiting for approvals.
+    /// The suggested cluster change is waiting for the operators' approvals.
     Open,
     /// Enough operators have approved, and the nodes are applying the change.
     Agreed,
@@ -61,12 +61,13 @@ impl Entry {
         &self.suggestion.content
     }
 
-    /// Returns the suggestion and all signed messages about it, in an order in which another pool can add them.
+    /// Returns the signed message that suggested this cluster change, and all signed messages about it. A peer's `SuggestionPool` can add
+    /// them in the returned order.
     pub fn messages(&self) -> impl Iterator<Item = &SignedMessage> {
         self.messages.values()
     }
 
-    /// Returns the operators that have signed a message of this kind.
+    /// Returns the operators that have signed a message of this kind, such as an approval, about this suggested change.
     pub fn said(&self, kind: Kind) -> BTreeSet<PeerIndex> {
         self.of_kind(kind).map(|(operator, _)| operator).collect()
     }
@@ -87,12 +88,13 @@ impl Entry {
         &self.needed.operators - &responded
     }
 
-    /// Whether this node's operator approved the suggestion on this machine.
+    /// Whether this node's operator approved the suggested cluster change on this machine.
     pub fn has_consent(&self) -> bool {
         self.has_consent
     }
 
-    /// Whether this node has found that the change can no longer take effect.
+    /// Whether this node has found that the suggested cluster change was superseded, for example by a newer fee recipient, and so can no
+    /// longer take effect.
     pub fn is_overtaken(&self) -> bool {
         self.is_overtaken
     }
@@ -105,8 +107,10 @@ impl Entry {
         })
     }
 
-    /// Returns the last epoch of the old key shares. Returns `None` until enough operators have reported the new lock with the same last
-    /// epoch. At least one of those operators is honest.
+    /// Returns the last epoch in which the key shares that this change replaces may sign.
+    ///
+    /// Returns `None` until enough operators to include an honest one have reported that they have the new cluster lock, all naming the
+    /// same epoch.
     pub fn last_epoch(&self) -> Option<Epoch> {
         self.confirmed_change().flatten()
     }
@@ -157,11 +161,11 @@ impl Entry {
         self.of_kind(Kind::Approval).count() >= self.needed.count
     }
 
-    /// Returns `Some` once the change is confirmed: enough operators have reported that they have the new cluster lock, and their reports
-    /// name the same last epoch for the old key shares. The result is `Some(Some(epoch))` if the old shares expire, and `Some(None)` if
-    /// they stay valid.
+    /// Returns whether enough operators have sent matching `Changed` messages, which say that they have the new cluster lock:
     ///
-    /// A change that the cluster has abandoned (`is_void`) is never confirmed.
+    /// - `None`: too few have, or the cluster has abandoned the change.
+    /// - `Some(None)`: enough have, and the old key shares stay valid.
+    /// - `Some(Some(epoch))`: enough have, and the old key shares expire after `epoch`.
     fn confirmed_change(&self) -> Option<Option<Epoch>> {
         if self.is_void {
             return None;

@@ -26,10 +26,10 @@ pub struct Query {
     /// sends them only if this flag is set.
     #[serde(default)]
     knows_exit_files: bool,
-    /// Whether the querying node understands suggestions about builders. Releases up to 0.4.0 do not.
+    /// Whether the querying node understands suggested changes to the cluster's builder list. Releases up to 0.4.0 do not.
     #[serde(default)]
     knows_builders: bool,
-    /// The querying node's builder configuration, which lets the peer catch up or detect a mismatch.
+    /// The querying node's builder configuration. The peer uses it to update an outdated builder list, or to detect a mismatch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub builders: Option<BuilderReport>,
 }
@@ -96,7 +96,8 @@ impl Query {
         response
     }
 
-    /// Returns the suggestions to put in the response, most important first. Leaves out suggestions that the querying node would reject.
+    /// Returns the suggested cluster changes (*suggestions*) to put in the response, most important first. Leaves out any that the querying
+    /// node would reject.
     ///
     /// Suggestions that the querying node already knows come before new ones. Within each group, those with more approvals come first. So
     /// if the response is too large, a faulty author's unapproved suggestions are the first to be cut.

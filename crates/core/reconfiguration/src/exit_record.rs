@@ -1,5 +1,5 @@
-//! Records who has received exit signatures. Such a signature stays valid even after the key shares are replaced, so this record never
-//! forgets a recipient.
+//! Records who has been given signatures of voluntary exits, and so may be able to exit a validator. Such a signature stays valid even
+//! after the key shares are replaced, so the record never forgets a recipient.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,8 @@ pub enum Holder {
 #[serde(from = "Vec<Holding>", into = "Vec<Holding>")]
 pub struct ExitRecord(BTreeMap<Holder, BTreeMap<GroupKey, ValidatorIndex>>);
 
-/// One stored entry of an [`ExitRecord`]. The `holder` has exit signatures for these `validators`.
+/// One stored entry of an [`ExitRecord`]: a recipient of voluntary exit signatures, such as an operator or a file, and the validators that
+/// those signatures are for.
 #[derive(Serialize, Deserialize)]
 struct Holding {
     holder: Holder,
@@ -52,7 +53,8 @@ impl From<ExitRecord> for Vec<Holding> {
 }
 
 impl ExitRecord {
-    /// Creates a record with one entry: `holder` has signatures for `exits`.
+    /// Creates a record with one entry, saying that the signatures of `exits` were given to `holder`: an operator, a file or the other
+    /// nodes.
     pub fn of(holder: Holder, exits: &[(GroupKey, VoluntaryExit)]) -> ExitRecord {
         if exits.is_empty() {
             return ExitRecord::default();
@@ -79,7 +81,7 @@ impl ExitRecord {
         holdings.map(|(holder, _)| *holder).collect()
     }
 
-    /// The validators whose exits this holder has.
+    /// Returns the validators whose voluntary exit signatures were given to `holder`.
     pub fn validators_of(&self, holder: Holder) -> BTreeSet<GroupKey> {
         self.0.get(&holder).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
@@ -115,10 +117,10 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns who might hold signed voluntary exits because of this suggestion, for entry in the `ExitRecord`. Returns `None` if the
-    /// suggestion involves no exits, or has not progressed far enough to be recorded.
+    /// Returns who might have obtained signed voluntary exits through the suggested change in `entry`, so that the `ExitRecord` can list
+    /// them. Returns `None` if the change involves no exits, or has not progressed far enough to be recorded.
     ///
-    /// Exits that are published go to the whole cluster. Exits that are kept as files go to the suggestion's author.
+    /// Exits that are published go to the whole cluster. Exits that are kept as files go to the operator who suggested them.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
         let signers = entry.said(Kind::Signatures);
         let have_i_signed = signers.contains(&me);

@@ -13,10 +13,10 @@ use eth::Epoch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped(pub GroupKey, pub Option<Epoch>);
 
-/// Builds the two [`Dropped`] notes that can mark a validator's exit as cancelled. The first cancels only the exit for `epoch`. The second
-/// cancels all exits of the validator.
+/// Returns the two [`Dropped`] records that could mark a validator's exit as cancelled. The first cancels only the exit for `epoch`. The
+/// second cancels all exits of the validator.
 ///
-/// The caller checks whether either note is stored. If the operator later signs or approves the exit, the caller deletes both notes.
+/// The exit is cancelled if either record is stored. If the operator later signs or approves the exit, the caller deletes both.
 pub fn notes_against(key: GroupKey, epoch: Epoch) -> [Dropped; 2] {
     [Dropped(key, Some(epoch)), Dropped(key, None)]
 }

@@ -1,4 +1,5 @@
-//! The cluster settings currently in effect, used to detect suggestions that can no longer do what the operators approved.
+//! The cluster settings currently in effect. Used to detect a suggested change that has been superseded, for example by a newer fee
+//! recipient.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,8 @@ pub struct InEffect {
 }
 
 impl InEffect {
-    /// Whether the change has been superseded, so that it can no longer have its stated effect.
+    /// Whether the settings in effect supersede the suggested cluster change in `content`. For example, a newer builder list supersedes an
+    /// older one.
     pub(crate) fn overtakes(&self, content: &Content, lock: &Lock) -> bool {
         match content {
             Content::Fees { .. } => self.overtakes_registrations(&content.registrations(lock)),
@@ -37,9 +39,10 @@ impl InEffect {
         }
     }
 
-    /// Whether the suggested registrations have been superseded by the current ones. This is true as soon as one validator has a
-    /// registration that is at least as new and has a different fee recipient or gas limit. Otherwise the change would count as done while
-    /// that validator's fees go elsewhere.
+    /// Whether the suggested registrations have been superseded by the current ones.
+    ///
+    /// One validator is enough, if its current registration is at least as new and has a different fee recipient or gas limit. Without this
+    /// rule, a fee change could be reported as completed while that validator's fees go elsewhere.
     fn overtakes_registrations(&self, suggested: &[ValidatorRegistration]) -> bool {
         let mut outdated = 0;
         for new in suggested {

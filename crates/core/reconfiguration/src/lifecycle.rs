@@ -43,14 +43,14 @@ pub struct Lifecycle {
     present: OwnLock,
     spec: Spec,
     is_restored: bool,
-    /// The key shares' expiry epoch that was last sent to the ledger on the basis of the operators' signed reports. Kept to avoid sending
-    /// it twice.
+    /// The key shares' expiry epoch, as proven by the operators' signed reports that the shares were replaced. Remembered so that the same
+    /// epoch is not sent to the slashing ledger twice.
     sent_proven_expiry: Option<Epoch>,
-    /// The key shares' expiry epoch that was last sent to the ledger on the basis of a recovered cluster lock. Kept to avoid sending it
-    /// twice.
+    /// The key shares' expiry epoch, as learned from a newer cluster lock that was recovered from a backup or a peer. Remembered so that
+    /// the same epoch is not sent to the slashing ledger twice.
     sent_recovered_expiry: Option<Epoch>,
-    /// The epoch in which the node first saw a pending cluster lock that adds validators. The timeout for waiting for the ceremony to end
-    /// counts from this epoch.
+    /// The epoch in which the node first saw a pending cluster lock that adds validators. The node waits only a limited time from this
+    /// epoch for the key ceremony to end.
     next_lock_found_in: Option<Epoch>,
     /// When this node will restart to load a new cluster lock that adds validators, if that restart is scheduled.
     turn: Option<Turn>,
@@ -60,12 +60,12 @@ pub struct Lifecycle {
     /// For each peer with a different cluster lock, the slot in which the difference began. A lost connection does not reset the slot.
     differing: BTreeMap<PeerIndex, Slot>,
     replaced_since: Option<Time>,
-    /// The state of the brake that was last sent to the engine.
+    /// The state of the brake, which halts signing after a slashing, as last sent to the engine.
     brake_sent_to_engine: StoredBrake,
-    /// Whether this lifecycle has instructed the engine to stop signing attestations and blocks.
+    /// Whether the engine has been told, with `Action::SetEngineStopped`, to stop signing attestations and blocks.
     is_engine_stopped: bool,
-    /// The peers whose attestations do not prove that this node's restored key shares are still valid, as last sent to the engine with
-    /// [`Action::PassDoubtedPeers`].
+    /// The peers last sent to the engine with [`Action::PassDoubtedPeers`]. They may know that this node's restored key shares were
+    /// replaced, so the doppelganger check ignores their attestations.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -73,11 +73,11 @@ pub struct Lifecycle {
 #[derive(Clone, Copy, Debug)]
 struct Turn {
     slot: Slot,
-    /// How many times the node has postponed this restart.
+    /// How many times the node has postponed its scheduled restart because the cluster could not sign without it.
     postponements: usize,
     /// How many times this node's scheduled restart has been moved to avoid a block proposal.
     left_to_blocks: usize,
-    /// Whether the node has already queried its peers on whether they can sign. Reset whenever the restart moves to another slot.
+    /// Whether the node has already asked its peers if they can sign while it restarts. Reset whenever `slot` changes.
     has_requested: bool,
 }
 
@@ -103,7 +103,8 @@ impl Lifecycle {
         }
     }
 
-    /// Returns the actions that are due, and the findings for the operator. Actions that restrict signing come first.
+    /// Checks the state of the node's cluster lock and key shares. Returns the actions that are due, such as switching to a new lock, and
+    /// the status to show the operator. Actions that restrict signing come first.
     pub fn step(&mut self, facts: &Facts<'_>) -> Step {
         let mut step = Step::default();
         self.expire_replaced_shares(facts, &mut step);
@@ -252,12 +253,13 @@ impl Lifecycle {
         }
     }
 
-    /// After a restore from backup, sends the engine the set of peers to *doubt*. A doubted peer's attestations do not prove that the
+    /// After a restore from backup, tells the engine which peers to *doubt*: to ignore when it takes peers' attestations as proof that the
     /// restored key shares are still valid.
     ///
-    /// The shares might have been replaced since the backup. A peer whose ledger has an expiry epoch for its shares might already attest
-    /// with newer ones, so that peer is doubted. No peer is doubted if our own ledger has the expiry epoch, because the ledger then
-    /// enforces it.
+    /// A peer is doubted if its key shares have an expiry epoch, because it might already attest with newer shares. A peer that has not
+    /// reported its lock is doubted too.
+    ///
+    /// No peer is doubted if this node's ledger has the expiry epoch, because the ledger then enforces it.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -340,8 +342,8 @@ impl Lifecycle {
 
     /// Prepares the switch to new key shares, which take over after `last_epoch`.
     ///
-    /// The node signs its pending exits again with the new shares. But a lower threshold would let fewer operators complete an exit. So if
-    /// the new lock lowers the threshold, the exits are not signed again.
+    /// The node signs its pending exits again with the new shares, unless the new lock lowers the threshold. In that case, re-signing would
+    /// let fewer operators complete an exit than were needed when it was signed.
     fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Handover(last_epoch));
         let exits_to_sign = &facts.disk.uncarried_exits;
@@ -393,7 +395,8 @@ impl Lifecycle {
         is_due
     }
 
-    /// Restarts the node if it has to enter or leave its sandbox.
+    /// Restarts the node if it has to enter or leave its sandbox. The sandbox keeps the networking code from the key shares, which a
+    /// ceremony or a recovery needs.
     ///
     /// The nodes restart in different slots, so that the others keep signing. A node postpones its restart while too few peers can sign.
     fn restart_if_needed(&mut self, facts: &Facts<'_>, step: &mut Step) {
@@ -422,11 +425,13 @@ impl Lifecycle {
         self.restart = Some(turn);
     }
 
-    /// Returns true if the node may restart now. `turn.slot` is the slot scheduled for the restart, and its duties must be done first.
-    /// While waiting for that, sets the time of the next check in `step.wake`.
+    /// Returns true if the node may restart now. The node first waits until the duties of `turn.slot`, the slot scheduled for the restart,
+    /// are done. Until then, this method stores the time of the next check in `step.wake`.
     ///
-    /// The restart is rescheduled in two cases. If the cluster cannot sign without this node, `turn.slot` becomes `later_slot`, at most
-    /// `MAX_POSTPONEMENTS` times. If the restart would collide with a block proposal, `turn.slot` becomes `next_try`.
+    /// The restart moves to another slot in two cases:
+    ///
+    /// - To `later_slot` if the cluster cannot sign without this node, at most `MAX_POSTPONEMENTS` times.
+    /// - To `next_try` if the restart would collide with a block proposal.
     fn poll_turn(
         &self,
         turn: &mut Turn,
@@ -504,10 +509,10 @@ fn assess_shares(facts: &Facts<'_>, step: &mut Step) {
     });
 }
 
-/// Returns the hash that identifies the set of key shares in the peer's cluster lock, if that set differs from the one in our lock.
+/// Returns the hash that identifies the peer's set of key shares, if that set differs from the one in this node's cluster lock.
 ///
-/// After `phalanx edit` has made new shares, a peer may run a second node with them, and reports their hash as `peer.second_shares`. That
-/// hash is returned only if our node did not take part in the change.
+/// After `phalanx edit` has made new shares, a peer may run a second node with the new shares. Their hash, `peer.second_shares`, counts
+/// only if this node did not take part in that change.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;

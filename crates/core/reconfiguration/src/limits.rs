@@ -6,14 +6,14 @@ pub const USUAL_LIFETIME_S: u64 = 7 * 86_400;
 /// The longest time that a suggestion may wait for approvals, in seconds.
 pub const LIFETIME_S: u64 = 30 * 86_400;
 
-/// How far the author's clock may be ahead, in seconds.
+/// How far in the future a suggested change may be dated, in seconds. This allows for its author's clock being ahead.
 pub const CLOCK_TOLERANCE_S: u64 = 60;
 
 /// How many seconds a suggestion is kept after it has expired, so that operators can see its outcome.
 pub const AFTER_EXPIRY_S: u64 = 86_400;
 
-/// The maximum number of suggestions that a node keeps per author. A closed suggestion counts towards this limit until it expires, because
-/// someone could replay it if the node dropped it earlier.
+/// The maximum number of suggested changes that a node keeps per author. A completed, declined or otherwise closed one counts until it
+/// expires, because someone could replay it if the node dropped it earlier.
 pub const PER_AUTHOR: usize = 32;
 
 /// The maximum number of validators in one suggested fee change or exit.
@@ -22,7 +22,7 @@ pub const VALIDATORS: usize = 10_000;
 /// The maximum number of (fee recipient, gas limit) pairs in one suggestion.
 pub const GROUPS: usize = 1_000;
 
-/// The maximum number of validators that one suggestion may add.
+/// The maximum number of validators that one suggested cluster change may add.
 pub const NEW_VALIDATORS: usize = 1_000;
 
 /// The maximum number of operators that one suggestion may add.

@@ -32,7 +32,8 @@ impl fmt::Display for Id {
     }
 }
 
-/// A suggested change.
+/// A change to the cluster that an operator proposes, such as new fee recipients or operators. It takes effect only once enough operators
+/// approve.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Suggestion {
@@ -50,24 +51,26 @@ pub struct Suggestion {
 pub enum Body {
     /// The operator suggests a change. Suggesting a change does not approve it.
     Suggestion(Suggestion),
-    /// The operator approves the suggestion.
+    /// The operator approves the suggested cluster change with this ID.
     Approval(Id),
     /// The operator declines permanently, which also cancels an earlier approval. A decline by the author withdraws the suggestion.
     Decline(Id),
     /// The operator's node failed to apply the change.
     Failure(Id),
-    /// The operator's node has seen enough approvals, and releases its partial signatures.
+    /// The operator's partial signatures for a suggested fee change or exit. The operator's node sends them only once it has seen enough
+    /// approvals.
     Signatures {
-        /// The suggestion that the signatures are for.
+        /// The ID of the suggested change whose registrations or exits are signed.
         id: Id,
         /// This operator's partial signatures, one for each validator. [`Content::validator_positions`] gives the order of the validators.
         signatures: Vec<SignatureBytes>,
     },
-    /// The operator's node has the new lock, signed by all operators.
+    /// The operator reports that the key ceremony for a suggested change has succeeded: their node has the resulting cluster lock, signed
+    /// by all operators.
     Changed {
         /// The suggestion that produced the new lock.
         id: Id,
-        /// The last epoch of the old key shares, if the change has made new shares.
+        /// The last epoch in which the old key shares may sign. `None` if the new lock keeps the same shares.
         last_epoch: Option<Epoch>,
     },
 }
@@ -86,7 +89,8 @@ pub enum Kind {
     Changed,
 }
 
-/// An operator's signed message about a suggestion. Its JSON is the same on the wire and on disk.
+/// An operator's signed message about a suggested cluster change, such as the suggestion itself or an approval. Its JSON is the same on the
+/// wire and on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedMessage {

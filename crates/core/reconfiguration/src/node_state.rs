@@ -23,9 +23,10 @@ pub struct Markers {
     pub has_begun_change: bool,
     /// Whether the ceremony has written the next lock. The directory for that lock already exists from the start of the ceremony.
     pub has_next_lock: bool,
-    /// Whether the marker `recovered` exists for the next lock, which means that the lock came from a backup or a share bundle.
+    /// Whether the pending cluster lock has the marker file `recovered`. That lock then did not come from a ceremony on this machine, but
+    /// from a backup or an encrypted copy stored by a peer.
     pub is_recovered: bool,
-    /// Whether the switch to the next lock has begun, as shown by the marker file `switching`.
+    /// Whether the node has begun to replace its cluster lock with the pending one, as shown by the marker file `switching`.
     pub is_switching: bool,
 }
 
@@ -35,8 +36,8 @@ pub struct NodeState {
     /// The origin of the slashing ledger: this node's own, created after Charon ran here, or restored from a backup. In the last two cases,
     /// the ledger may lack past signatures.
     pub history: History,
-    /// Why the node still waits for a doppelganger check, or `None` if no check is under way. The reason is [`Wait::RestoredShares`] after
-    /// a restore, and [`Wait::OtherClient`] in all other cases.
+    /// The reason for the doppelganger check that is under way, or `None` if there is no such check. The reason is [`Wait::RestoredShares`]
+    /// after a restore, and [`Wait::OtherClient`] in all other cases.
     pub wait: Option<Wait>,
     /// The progress of a cluster change on this node.
     pub phase: Phase,
@@ -47,9 +48,9 @@ pub struct NodeState {
 /// Where the node's slashing ledger comes from, which determines whether it has the complete signing history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum History {
-    /// The ledger was not restored from a backup and did not follow a Charon node, so nothing suggests that signatures are missing. At
-    /// startup, the node still compares it with what its peers have seen (the rollback check), unless the operator has declared the ledger
-    /// trustworthy.
+    /// The ledger was not restored from a backup, and this node did not take over from a Charon node. So nothing suggests that signatures
+    /// are missing. At startup, the node still compares the ledger with what its peers have seen (the rollback check), unless the operator
+    /// has declared the ledger trustworthy.
     Own,
     /// A Charon node ran in this directory earlier. Its signatures may be missing from the ledger.
     AfterCharon,
@@ -63,7 +64,7 @@ pub enum History {
 pub enum Wait {
     /// Another validator client might still be signing with the full, unsplit validator keys.
     OtherClient,
-    /// The cluster might have replaced the key shares that were restored from the backup.
+    /// The node was restored from a backup, and waits for evidence that the cluster has not replaced the restored key shares since.
     RestoredShares,
 }
 
@@ -76,7 +77,8 @@ pub enum Phase {
     InCeremony,
     /// The next lock is ready, and the node has yet to restart with it. The new key shares were made on this machine, and are unused.
     NextLock,
-    /// The next lock comes from a backup or a share bundle, so another machine may have used its shares.
+    /// A new cluster lock is ready, but it was recovered from a backup or from an encrypted copy stored by a peer. So another machine may
+    /// already have signed with its key shares.
     RecoveredLock,
     /// The switch to the next lock has started, and has to be finished before the node runs.
     Switching,
@@ -87,7 +89,7 @@ pub enum Phase {
 pub enum Watch {
     /// The operator has chosen to skip the doppelganger check. Any unfinished check is abandoned, so it does not resume at a later start.
     Skipped,
-    /// No check is needed, because only the cluster itself has signed with the keys.
+    /// No doppelganger check is needed, because only the cluster itself has signed with the validators' keys.
     Needless,
     /// A doppelganger check was started in an earlier run, and continues in this one.
     GoesOn,
@@ -114,8 +116,8 @@ impl UnusedShares {
         Time(spec.quiet_moment_ns(Slot(spec.first_slot(self.first_epoch).0.saturating_sub(1))))
     }
 
-    /// Returns the time from which the ledger is trusted without a rollback check. The check can be skipped because these key shares have
-    /// signed nothing yet. That exception ends with the shares' first slot. After that slot, this returns `None`.
+    /// Returns the time from which the slashing ledger can be trusted without a rollback check. Key shares that have signed nothing yet
+    /// need no such check. Returns `None` once the first slot in which these shares may sign has ended, so that the check runs.
     ///
     /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
     /// too.
@@ -133,7 +135,8 @@ impl UnusedShares {
 }
 
 impl NodeState {
-    /// Derives the node state from the markers. If markers contradict each other, the more cautious state wins.
+    /// Derives the node state from the marker files in the data directory. If the files contradict each other, the safer reading wins. For
+    /// example, a ledger marked as both restored and taken over from Charon counts as restored.
     pub fn of(markers: Markers) -> NodeState {
         let history = match markers {
             Markers { is_restored: true, .. } => History::Restored,

@@ -19,9 +19,11 @@ use crate::replacement::{ReplacementProofs, reports_needed};
 /// What a node has to do for a suggestion. The pool keeps returning the same action until the node reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Call [`SuggestionPool::release`] to send the partial signatures that the operator made when approving.
+    /// Call [`SuggestionPool::release`] to send the peers this node's partial signatures for the suggested change. They were made when the
+    /// operator approved the change.
     Release(Id),
-    /// Combine the released partial signatures and use the result, then call [`SuggestionPool::finish`].
+    /// Combine the partial signatures that the operators have sent, and apply the suggested change, such as a fee change or an exit. Then
+    /// call [`SuggestionPool::finish`].
     Combine(Id),
     /// Begin the ceremony and call [`SuggestionPool::set_ceremony`]. At its end, call [`SuggestionPool::report_change`] or [`SuggestionPool::fail`].
     Begin(Id),
@@ -44,7 +46,7 @@ pub struct SuggestionPool {
     key: NodeKey,
     me: PeerIndex,
     entries: BTreeMap<Id, Entry>,
-    /// The suggestion whose ceremony this node has begun.
+    /// The ID of the suggested cluster change for which this node has begun a key ceremony.
     ceremony: Option<Id>,
     /// The changes that the cluster has abandoned. They count as failed, whatever operators report about them.
     void: BTreeSet<Id>,
@@ -69,7 +71,8 @@ impl SuggestionPool {
         })
     }
 
-    /// Creates an empty pool for a node that is about to join the cluster. That node is not an operator yet, so it only receives messages.
+    /// Creates an empty pool of suggested changes for a node that is about to join the cluster. That node is not an operator yet, so it
+    /// only receives messages.
     ///
     /// # Errors
     /// The lock has an invalid ENR.
@@ -146,7 +149,11 @@ impl SuggestionPool {
         self.entries().into_iter().rfind(is_repeated)
     }
 
-    /// Whether this suggestion still stands, so that suggesting the same change again would be redundant.
+    /// Whether suggesting the change in `entry` again would be redundant. True if the change has produced a new lock, or is still pending
+    /// and this operator has not declined it.
+    ///
+    /// Once this node has sent its signatures, the operator cannot retract a pending change. It may then be suggested again if another
+    /// operator has dropped out, or if it publishes exits.
     fn still_stands(&self, entry: &Entry, now: u64) -> bool {
         match entry.state(now) {
             // After this node has released its signatures, the operator cannot retract the suggestion. So a new one has to be possible
@@ -253,8 +260,9 @@ impl SuggestionPool {
         Ok(())
     }
 
-    /// Whether this node's operator is committed to the change in `entry`. If so, and if the two changes conflict, the `proposed` change
-    /// has to wait.
+    /// Whether the change in `entry` occupies this node, so that a conflicting `proposed` change has to wait. That is the case during its
+    /// ceremony, between this operator's approval and the sending of the signatures, and until the node has switched to a resulting new
+    /// lock.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
         let is_our_current_ceremony = self.ceremony == Some(entry.id);
@@ -327,7 +335,7 @@ impl SuggestionPool {
         self.sign_and_add(Body::Failure(id), now)
     }
 
-    /// Signs a message that releases this node's partial signatures to its peers.
+    /// Builds and signs the message that sends the peers this node's partial signatures for the suggested fee change or exit `id`.
     ///
     /// # Errors
     /// - [`Rejection::Closed`]: the suggestion is not in the state [`State::Agreed`], or this operator has not approved it on this machine.
@@ -404,23 +412,24 @@ impl SuggestionPool {
         self.entries.values().any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done)
     }
 
-    /// Records that this node has started the ceremony for the suggestion `id`. The ID stays set until the ceremony fails or the node uses
-    /// the new lock.
+    /// Records that this node has started the key ceremony for the suggested change `id`. The ID stays set until the ceremony fails or the
+    /// node uses the new lock.
     ///
-    /// After a restart, call this before loading the stored messages. The pool then accepts the suggestion `id`, however old it is.
+    /// After a restart, call this before loading the stored messages. That change is then loaded however old it is.
     pub fn set_ceremony(&mut self, id: Option<Id>) {
         self.ceremony = id;
     }
 
-    /// Sets which changes the cluster has abandoned. Such a change is [void](ReplacementProofs::mark_abandoned), and counts as failed.
+    /// Copies from `proofs` the IDs of the suggested changes that the cluster has abandoned. Such a change is
+    /// [void](ReplacementProofs::mark_abandoned), and counts as failed.
     ///
-    /// Call this before loading the stored messages, because the call affects only suggestions that are added later.
+    /// Call this before loading the stored messages, because it affects only changes that are added later.
     pub fn set_void(&mut self, proofs: &ReplacementProofs) {
         self.void = proofs.void_changes().clone();
     }
 
-    /// Returns what this node has to do now for the suggestions: begin or abort a ceremony, send or combine partial signatures, or leave
-    /// the cluster.
+    /// Returns what this node has to do now to carry out the suggested cluster changes: begin or abort a ceremony, send or combine partial
+    /// signatures, or leave the cluster.
     pub fn actions(&self, now: u64) -> Vec<Action> {
         let mut actions = Vec::new();
         // Begin no ceremony while one is running, or after the lock has been replaced.
@@ -452,7 +461,8 @@ impl SuggestionPool {
         actions
     }
 
-    /// Whether this node has to send its partial signatures to its peers. Call this only for a change without a ceremony.
+    /// Whether this node has to send its peers its partial signatures for the registrations or exits in `entry`. Call this only for a
+    /// change that needs no key ceremony, such as a fee change or an exit.
     fn should_release(&self, entry: &Entry, now: u64) -> bool {
         // A suggestion with a recipient requests signed exits as files. If our own operator made such a suggestion, the node must not send
         // the signatures. The operator's CLI command sends them, after it has written the files.
@@ -487,7 +497,8 @@ impl SuggestionPool {
         Ok(message)
     }
 
-    /// Checks a new suggestion, and returns an entry for it. The checks cover the times, the author's quota and the content.
+    /// Validates a newly suggested cluster change, and returns an entry for it. Checks its creation and expiry times, its author's quota
+    /// and its content.
     fn new_entry(
         &self,
         id: Id,

@@ -12,7 +12,7 @@ pub enum Rejection {
     Forged,
     /// The change cannot be made.
     Impossible(String),
-    /// The suggestion is dated in the future, has expired, or has an invalid lifetime.
+    /// The suggested change is dated in the future, has expired, or has an invalid lifetime.
     Time,
     /// The author has reached the limit of suggestions.
     TooMany,
@@ -20,13 +20,16 @@ pub enum Rejection {
     Unknown,
     /// The change does not need this operator's approval.
     NotRequired,
-    /// The message does not match the suggestion that it refers to, or the suggestion does not have enough approvals yet.
+    /// The message makes no sense for the suggested change that it refers to. For example, it has the wrong number of signatures, or
+    /// reports a new lock before the change has enough approvals.
     Misplaced,
-    /// The suggestion is closed, or this operator has declined it.
+    /// The suggested change is no longer pending, for example because it has expired or was withdrawn. Also returned if this operator has
+    /// declined it.
     Closed,
     /// The operator has approved a conflicting suggestion. The field is that suggestion's short ID.
     Conflict(String),
-    /// The node has already released its signatures or finished the change. Neither can be undone.
+    /// The operator can no longer decline the suggested change. This node has already sent its partial signatures to its peers, or has
+    /// finished the change. Neither can be undone.
     TooLate,
 }
 

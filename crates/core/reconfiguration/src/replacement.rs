@@ -23,7 +23,7 @@ const MAX_LOCKS_PER_QUERY: usize = 32;
 /// ignored, because the slashing ledger refuses to store huge epochs. No real chain gets this far.
 const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
-/// The maximum number of reports in one message. All reports about a single lock always fit.
+/// How many signed reports that a cluster lock was replaced one message may hold. All reports about a single lock always fit.
 const MAX_REPORTS_PER_MESSAGE: usize = 512;
 
 /// For how many epochs this node keeps contacting a removed operator's node, to deliver the proof that the cluster lock was replaced. This
@@ -36,7 +36,7 @@ const VISIT_EPOCHS: u64 = 6_750;
 /// The first bytes of [`Lock::shares_hash`]. A node sends this tag on each connection, to announce which key shares it uses.
 pub type SharesTag = [u8; 8];
 
-/// A summary of a cluster lock. It holds enough to verify reports that the lock was replaced.
+/// A summary of a cluster lock. It holds enough to verify its operators' signed reports that a newer lock has replaced it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSummary {
     /// The lock's hash.
@@ -65,9 +65,10 @@ impl LockSummary {
 /// Records that a cluster lock was replaced: the change that replaced it, and the last epoch in which the old lock's key shares may sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Replacement {
-    /// The last epoch of the lock's key shares. `None` if the change only added validators. In that case the shares stay valid.
+    /// The last epoch in which the replaced lock's key shares may sign. `None` if the new lock only adds validators, so that the shares
+    /// stay valid.
     pub last_epoch: Option<Epoch>,
-    /// The suggestion whose change replaced the lock.
+    /// The ID of the suggested cluster change that produced the new lock.
     pub id: Id,
 }
 
@@ -78,9 +79,11 @@ pub struct ReplacementProofs {
     node: NodePublicKey,
     /// The node's locks, from the current lock to the oldest. Each lock comes with the operators' reports that it was replaced.
     locks: Vec<(LockSummary, Reports)>,
-    /// The changes that this node's operator has confirmed as abandoned.
+    /// The IDs of the suggested changes that the cluster has given up on, as confirmed by this node's operator. Reports that such a change
+    /// replaced a lock are ignored.
     void: BTreeSet<Id>,
-    /// The suggestions that have removed operators. A suggestion is stored only after its change is proven.
+    /// The signed messages that suggested removing operators, by ID. One is stored only after enough operators have reported that the
+    /// removal was carried out.
     removals: BTreeMap<Id, SignedMessage>,
 }
 
@@ -90,8 +93,8 @@ pub struct ReplacementProofs {
 pub struct Evidence {
     /// The operators' signed reports that a lock was replaced.
     pub reports: Vec<SignedMessage>,
-    /// The suggestions to remove operators. `reports` shows that these suggestions were carried out. Each report identifies its suggestion
-    /// by hash, so a sender cannot substitute another suggestion.
+    /// The signed messages that suggested removing operators, for the lock replacements in the `reports` field. Each report names its
+    /// suggestion by hash, so a sender cannot substitute another one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<SignedMessage>,
 }
@@ -102,16 +105,16 @@ struct Reports {
     by_key: BTreeMap<ReportKey, (Replacement, SignedMessage)>,
 }
 
-/// Identifies a report about one lock. An operator can report on a lock twice: once when validators are added, and once when the key shares
-/// are replaced.
+/// Identifies one operator's report that a given cluster lock was replaced. An operator can make two such reports per lock: one when
+/// validators are added, and one when the key shares are replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ReportKey {
     operator: u8,
     replaces_shares: bool,
 }
 
-/// The kind of change to a cluster lock that the operators' signed reports prove. The variants are ordered from no change to the most
-/// far-reaching one.
+/// What has provably happened to a cluster lock, judging by how many operators have signed matching reports that it was replaced. The
+/// variants are ordered from no change to the most far-reaching one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Proven {
     Nothing,
@@ -141,7 +144,7 @@ struct StoredLock {
     removals: Vec<SignedMessage>,
 }
 
-/// Returns how many matching reports prove that the lock of a cluster of this size was replaced.
+/// Returns how many operators must sign matching reports to prove that a cluster lock was replaced, in a cluster of this size.
 pub(crate) fn reports_needed(nodes: usize) -> usize {
     // A cluster of three nodes has f = 0, but still needs two reports. Otherwise one stolen node key could stop the other two nodes. Two
     // reports are always possible, because every ceremony has at least two participants.
@@ -149,7 +152,7 @@ pub(crate) fn reports_needed(nodes: usize) -> usize {
 }
 
 impl Reports {
-    /// Returns the change that has replaced `lock` (its [`Replacement`]), if that change is proven.
+    /// Returns the [`Replacement`] of `lock`, if enough operators have signed matching reports of it.
     fn proven_replacement(&self, lock: &LockSummary) -> Option<Replacement> {
         let needed = reports_needed(lock.nodes.len());
         let reported_replacements = || self.by_key.values().map(|(replacement, _)| *replacement);
@@ -172,8 +175,8 @@ impl Reports {
 
     /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
     ///
-    /// An operator can make one report of each kind: "validators added" and "key shares replaced". Adds nothing if this node has already
-    /// made a report of this kind, or is not an operator of the lock.
+    /// An operator can report each lock twice: once for added validators, and once for replaced key shares. Adds nothing if this node has
+    /// already made the report that `replacement` calls for, or is not an operator of the lock.
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
@@ -193,10 +196,11 @@ impl Reports {
 }
 
 impl ReplacementProofs {
-    /// Loads the JSON that [`ReplacementProofs::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
+    /// Loads the JSON that [`ReplacementProofs::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's
+    /// key.
     ///
-    /// The JSON lists the node's locks, each with the operators' reports that it was replaced. Damaged data is skipped. Peers can resend a
-    /// lost report, but only if this node still knows the report's lock.
+    /// The JSON lists the node's cluster locks, and the operators' signed reports that those locks were replaced. Damaged data is skipped.
+    /// Peers can resend a lost report, but not if the entry for its lock was lost too.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> ReplacementProofs {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -243,16 +247,18 @@ impl ReplacementProofs {
         let _ = self.take(std::slice::from_ref(report));
     }
 
-    /// Records that the node now runs the lock `present`. The locks that the node has run before stay in the list, with their reports.
+    /// Records that the node now runs the lock `present`. The node's earlier locks are kept, along with the operators' reports that they
+    /// were replaced.
     pub fn begin(&mut self, present: LockSummary) {
         self.locks.retain(|(lock, _)| lock.hash != present.hash);
         self.locks.insert(0, (present, Reports::default()));
     }
 
-    /// Drops the reports of an abandoned change, and ignores any that arrive later.
+    /// Records that the cluster has given up on the change `id`. Drops the operators' reports that this change replaced the lock, and
+    /// ignores any that arrive later.
     ///
-    /// A change counts as proven once f + 1 operators have reported it. An abandoned change may already have f reports. If those still
-    /// counted, one faulty operator could add the last report, and so prove a change that all others have given up.
+    /// Reports from f + 1 operators prove that a change took effect, and an abandoned change may already have f. If those still counted,
+    /// one faulty operator could add the last report and complete the proof.
     pub fn mark_abandoned(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
@@ -260,7 +266,7 @@ impl ReplacementProofs {
         }
     }
 
-    /// Returns the changes that the cluster has [abandoned](ReplacementProofs::mark_abandoned).
+    /// Returns the IDs of the suggested changes to the cluster lock that the operators have [abandoned](ReplacementProofs::mark_abandoned).
     pub fn void_changes(&self) -> &BTreeSet<Id> {
         &self.void
     }
@@ -280,14 +286,14 @@ impl ReplacementProofs {
         serde_json::to_vec(&stored.collect::<Vec<_>>()).expect("statements always make JSON")
     }
 
-    /// Returns the node's current cluster lock, and any reports of its replacement.
+    /// Returns the node's current cluster lock, and any operators' reports that a newer lock has replaced it.
     fn present(&self) -> &(LockSummary, Reports) {
         &self.locks[0]
     }
 
-    /// Returns the proven change that replaced the current lock or its key shares.
+    /// Returns the change that replaced the current lock or its key shares, if enough operators have signed matching reports of it.
     ///
-    /// A change that created new key shares takes precedence over a change that added validators.
+    /// If one such change added validators and another created new key shares, returns the latter.
     pub fn replacement(&self) -> Option<Replacement> {
         let (present, present_reports) = self.present();
         // A change that adds validators makes a new lock, but keeps the key shares. So older locks can have the same shares as the present
@@ -301,12 +307,14 @@ impl ReplacementProofs {
         replacement_of_shares.or_else(|| present_reports.proven_replacement(present))
     }
 
-    /// Returns the last epoch in which the current key shares may sign, if it is proven.
+    /// Returns the last epoch in which the current key shares may sign, if enough operators have signed matching reports that the shares
+    /// were replaced.
     pub fn last_epoch(&self) -> Option<Epoch> {
         self.replacement()?.last_epoch
     }
 
-    /// Whether the operators' reports prove that this node's operator was removed from the cluster.
+    /// Whether this node has proof that its operator was removed from the cluster. Enough operators must have reported that a change
+    /// replaced the lock, and that change must remove this operator.
     pub fn is_removed(&self) -> bool {
         let Some(proven_change) = self.replacement() else { return false };
         let Some(removal) = self.removals.get(&proven_change.id) else { return false };
@@ -324,12 +332,11 @@ impl ReplacementProofs {
         previous_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs a report that the current lock was replaced by the change in `replacement`.
+    /// Signs and stores this node's statement (a *report*) that the change in `replacement` has replaced the current lock. Returns whether
+    /// any report is new.
     ///
-    /// A peer may still run an older lock, and can verify only a report about its own lock. So if the key shares were replaced too, this
-    /// method also signs a report for every older lock with those shares.
-    ///
-    /// Returns whether any report is new.
+    /// If the change replaced the key shares, also signs a report for every older lock with the same key shares. A peer may still run such
+    /// a lock, and can verify only a report about its own lock.
     pub fn report(&mut self, replacement: Replacement) -> bool {
         let is_change_abandoned = self.void.contains(&replacement.id);
         if is_change_abandoned {
@@ -359,9 +366,9 @@ impl ReplacementProofs {
         Ok(self.merge_reports(verified))
     }
 
-    /// Verifies the reports, and groups them by the index of their lock in `self.locks`.
+    /// Verifies operators' signed reports that a lock was replaced, and groups them by the index of that lock in `self.locks`.
     ///
-    /// Skips a report if its lock is unknown, if its change was abandoned, or if its epoch is impossibly late.
+    /// Skips a report that names an unknown lock, a change that the cluster has abandoned, or an impossibly late epoch.
     fn verify_reports(&self, reports: &[SignedMessage]) -> Result<BTreeMap<usize, Reports>, Rejection> {
         let mut offered: BTreeMap<usize, Reports> = BTreeMap::new();
         for report in reports.iter().take(MAX_REPORTS_PER_MESSAGE) {
@@ -391,8 +398,8 @@ impl ReplacementProofs {
         Ok(offered)
     }
 
-    /// Merges verified reports into this node's reports. The map `verified` is keyed by the lock's index in `self.locks`. Returns whether a
-    /// report was added or replaced.
+    /// Stores verified reports that a cluster lock was replaced. The map `verified` is keyed by the lock's index in `self.locks`. Returns
+    /// whether a report was added or overwritten.
     fn merge_reports(&mut self, verified: BTreeMap<usize, Reports>) -> bool {
         let mut is_new = false;
         for (lock_index, offered) in verified {
@@ -410,8 +417,8 @@ impl ReplacementProofs {
         is_new
     }
 
-    /// Stores a suggestion that removes or replaces operators, but only if the operators' reports prove that it was carried out. Returns
-    /// whether the suggestion is new.
+    /// Stores the signed `message` that suggested removing or replacing operators. Does so only if enough operators have reported that this
+    /// change replaced the lock. Returns whether the message is new.
     pub fn add_removal(&mut self, message: &SignedMessage) -> bool {
         let Body::Suggestion(suggestion) = &message.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
@@ -438,7 +445,8 @@ impl ReplacementProofs {
 
     /// Verifies and adds the evidence that another node has sent. Returns whether anything was new.
     ///
-    /// The evidence has two parts: reports about replaced locks, and *removals*. A removal is a suggestion to remove operators.
+    /// The evidence has two parts: operators' signed statements that a cluster lock was replaced, and the signed proposals for any of those
+    /// changes that removed operators.
     ///
     /// # Errors
     /// As [`ReplacementProofs::take`].
@@ -453,8 +461,8 @@ impl ReplacementProofs {
         Ok(is_new)
     }
 
-    /// Returns the signed reports about the locks in `requested`. Each report says that a lock was replaced. If a reported change removed
-    /// operators, the result also holds the `Suggestion` for that change.
+    /// Returns the operators' signed statements that the cluster locks in `requested` were replaced. If such a change removed operators,
+    /// the result also holds the signed message that proposed it, which names them.
     pub fn evidence(&self, requested: &[Root]) -> Evidence {
         let reports = self.reports(requested);
         let reported: BTreeSet<Id> = reports.iter().map(SignedMessage::id).collect();
@@ -511,8 +519,8 @@ impl ReplacementProofs {
 
     /// Returns the hashes of the cluster locks about which this node queries its peers, to learn whether they were replaced.
     ///
-    /// A lock stays in the list until the node has proof that its key shares were replaced. That proof does not say whether the change
-    /// removed this node's operator, so the current lock stays in the list until the node knows that too.
+    /// These are the locks whose key shares are not yet proven to be replaced. Even after that proof, the current lock is included until
+    /// the node knows whether its own operator was removed.
     pub fn locks_to_query(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
@@ -522,7 +530,8 @@ impl ReplacementProofs {
         locks
     }
 
-    /// Whether this node has proof of a change, but does not know whether that change removed its operator.
+    /// Whether enough operators have reported that the cluster lock was replaced, but this node does not know whether its own operator was
+    /// removed in that change.
     fn may_be_removed_unknowingly(&self) -> bool {
         let (present, present_reports) = self.present();
         // If this node has reported that the key shares were replaced, it took part in the ceremony. So it knows which operators were

@@ -17,27 +17,29 @@ const DOMAIN: &[u8] = b"phalanx parcel 1";
 /// The maximum size of a share bundle's JSON, which is enough for 30,000 validators.
 pub const MAX_BYTES: usize = 2_000_000;
 
-/// The maximum number of recovery keys that a node keeps. It keeps the keys of its first backup and of its latest backups.
+/// The maximum number of recovery keys that a node keeps. Each backup has one, to which the node encrypts its later key shares. The node
+/// keeps the keys of its first backup and of its latest backups.
 const MOST_KEYS: usize = 16;
 
 /// Identifies a cluster lock and orders it relative to the cluster's other locks.
 ///
-/// A change either replaces the key shares or adds validators. So a newer lock has a later `last_old_epoch`, or the same epoch and more
-/// validators.
+/// Locks are ordered by `last_old_epoch`, then by `validators`. This works because every new lock either has new key shares, and so a later
+/// epoch, or has more validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
-    /// The lock's hash.
+    /// The hash of the cluster lock that this value identifies.
     pub lock: Root,
     /// The hash of the lock's key shares ([`Lock::shares_hash`]).
     pub shares: Root,
-    /// The last epoch in which the previous shares could sign. `None` if the node had no previous shares.
+    /// The epoch after which this lock's key shares took over from the shares that they replaced. `None` if the node had no earlier shares.
     pub last_old_epoch: Option<Epoch>,
     /// The number of validators in the lock.
     pub validators: usize,
 }
 
 impl Generation {
-    /// Returns the generation of `lock`. `last_old_epoch` is the last epoch in which the previous key shares could sign.
+    /// Returns the identity of `lock` and its position in the cluster's sequence of locks. `last_old_epoch` is the last epoch in which the
+    /// previous key shares could sign.
     pub fn of(lock: &Lock, last_old_epoch: Option<Epoch>) -> Generation {
         Generation {
             lock: lock.lock_hash,
@@ -47,8 +49,8 @@ impl Generation {
         }
     }
 
-    /// Whether a node may switch from its current generation, `present`, to `self`. `present_expiry` is the last epoch in which the current
-    /// key shares may sign, if that epoch is proven.
+    /// Whether a node may switch from its current cluster lock, `present`, to the lock that `self` identifies. `present_expiry` is the last
+    /// epoch in which the current key shares may sign, if enough operators have reported one.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
@@ -63,10 +65,11 @@ impl Generation {
         self.validators >= present.validators && are_shares_newer && is_free_of_overlap
     }
 
-    /// Chooses the newest usable share bundle (an encrypted copy of newer key shares) for a node restored from a backup. `self` identifies
-    /// the cluster lock in that backup. `offered` lists the bundles that one peer holds for the node.
+    /// For a node restored from a backup, chooses the newest usable share bundle, an encrypted copy of newer key shares. `self` identifies
+    /// the cluster lock in the backup. `offered` lists the bundles that one peer stores for the node.
     ///
-    /// Returns `None` if nothing suggests that the lock is outdated: the peer has no newer bundle, and `proofs` shows no replacement.
+    /// Returns `None` if the backup appears to be up to date: the peer has no newer bundle, and `proofs` does not show that the backup's
+    /// lock was replaced.
     ///
     /// # Errors
     /// The reason why this peer's bundles cannot be used.
@@ -106,12 +109,15 @@ pub struct RecoveryKey {
     pub lock: Root,
 }
 
-/// The public keys of a node's backups, oldest first. Only `phalanx backup` adds a key. Keys never come from peers or share bundles.
+/// The public keys to which a node encrypts the copies of its key shares that peers store, oldest first. Each matching private key is in
+/// one of the node's backups.
+///
+/// Only `phalanx backup` adds a key. Keys never come from peers or share bundles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryKeys(Vec<RecoveryKey>);
 
 impl RecoveryKeys {
-    /// Whether the node has no recovery key.
+    /// Whether the list is empty, so that the node knows of no backup to which it could encrypt its key shares.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -130,9 +136,9 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are normally left out. They already hold these shares, protected by the keystores' passphrase. A thief who
     /// stole such a backup could otherwise decrypt the bundle, and so bypass the passphrase.
     ///
-    /// They are included only if a bundle already exists (`has_bundle`) and `self` has no keys of other locks' backups left. The backups
-    /// whose keys were dropped can still decrypt the existing bundle, so it must be overwritten, and no other recipients remain for the new
-    /// one.
+    /// The exception is when a bundle already exists (`has_bundle`), and the keys of all older locks' backups have since been dropped.
+    /// Those backups can still decrypt the existing bundle, so it must be overwritten. The backups of `lock` are then the only recipients
+    /// left.
     pub fn recipients(&self, lock: Root, has_bundle: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_bundle = has_bundle && !has_backup_of_other_lock;
@@ -154,7 +160,7 @@ pub fn recipients_hash(recipients: &[&str]) -> Root {
     Root(hash_bytes(recipients.join(" ").as_bytes()))
 }
 
-/// The unencrypted header of a share bundle.
+/// The unencrypted header of a share bundle, the encrypted copy of a node's key shares that its peers store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Label {
     /// Identifies the cluster lock that the bundle's key shares belong to, and orders it relative to the cluster's other locks.
@@ -168,10 +174,10 @@ pub struct Label {
 }
 
 impl Label {
-    /// Whether a node should keep the share bundle with this label. `present` and `next` are the node's current and next locks. `all` lists
-    /// the bundles that the node stores.
+    /// Whether to keep the share bundle with this label, an encrypted copy of the key shares of the node `self.node`. `present` and `next`
+    /// are the storing node's current and next locks. `all` lists the bundles that it stores.
     ///
-    /// A bundle for a previous lock might be the only backup of the sender's key shares. So it is kept until the sender sends a bundle for
+    /// A bundle for a previous lock might be the only backup of its owner's key shares. So it is kept until the owner sends a bundle for
     /// the current lock, or leaves the cluster.
     pub fn is_kept(&self, all: &[Label], present: &LockSummary, next: Option<&LockSummary>) -> bool {
         let is_replaced = all.iter().any(|other| other.node == self.node && other.is_of(present));

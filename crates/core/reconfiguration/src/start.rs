@@ -15,7 +15,7 @@ use crate::node_state::{NodeState, Phase, UnusedShares, Watch};
 pub enum FirstAction {
     /// The operator has left the cluster, so the node archives its key shares and does not run.
     Refuse,
-    /// The node first switches to its next lock, and then runs.
+    /// A cluster change has produced a new lock. The node first switches to that lock, and then runs.
     Switch,
     /// The node runs with its current lock.
     Run,
@@ -53,16 +53,18 @@ pub fn first_action(
     if is_due || phase == Phase::Switching { FirstAction::Switch } else { FirstAction::Run }
 }
 
-/// What a starting node does if a marker file says that its key shares are unused. Unused shares need no rollback check.
+/// What a starting node does if a marker file says that its key shares have signed nothing yet. Such shares need no rollback check, which
+/// asks the peers whether the slashing ledger is missing signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstUse {
-    /// Wait until the given time, when the peers restart with the new key shares. The "unused shares" marker is kept, so that this node
-    /// resumes the wait if it restarts earlier.
+    /// Wait until the given time, when the peers restart with the new key shares. The file that marks the shares as unused is kept, so that
+    /// this node resumes the wait if it restarts earlier.
     WaitUntil(Time),
     /// The node starts using the key shares. First it must durably delete the file that marks them as unused. Otherwise, a later start
     /// would still treat the shares as unused, and would skip the rollback check.
     Begin {
-        /// If `Some`, the node skips the rollback check, and treats this time as its start time. See [`UnusedShares::trusted_since`].
+        /// If `Some`, the node trusts its slashing ledger from this time on, without asking its peers whether the ledger is missing
+        /// signatures. See [`UnusedShares::trusted_since`].
         trusted_since: Option<Time>,
     },
 }
@@ -97,7 +99,8 @@ pub struct Circumstances {
 /// The checks that a starting node runs before it signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Precautions {
-    /// Whether the node trusts its ledger from the start, and so skips the rollback check.
+    /// Whether the node trusts its slashing ledger from the start. It then skips the rollback check, which asks the peers whether the
+    /// ledger is missing signatures.
     pub trusts_ledger: bool,
     /// The decision about the doppelganger check, which watches the chain for another signer.
     pub watch: Watch,
@@ -106,7 +109,7 @@ pub struct Precautions {
 }
 
 impl Precautions {
-    /// Selects the startup checks. In the result, `trusts_ledger` skips the rollback check, and the field `watch` says whether to run the
+    /// Decides which checks the starting node runs before it signs: the rollback check, which detects an outdated slashing ledger, and the
     /// doppelganger check.
     pub fn of(node_state: NodeState, circumstances: Circumstances) -> Precautions {
         // The ledger is complete if the operator says so, or if the key shares have signed nothing yet.

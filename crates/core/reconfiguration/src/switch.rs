@@ -25,8 +25,8 @@ pub const MAX_POSTPONEMENTS: usize = 2;
 /// needed because on a test network the cluster may propose every block.
 pub const MAX_TURNS_LEFT_TO_BLOCKS: usize = 2;
 
-/// Whether a restart at the end of this slot could cost one of the cluster's `proposals`. A restarted node does not vote in the slot in
-/// which it starts, and a slow one starts a slot later.
+/// Whether a restart at the end of this slot could make the cluster miss one of its `proposals`. A node does not vote in the slot in which
+/// it starts. That is the next slot, or the one after if the restart is slow.
 pub fn restart_meets_proposal(slot: Slot, proposals: &BTreeSet<Slot>) -> bool {
     proposals.range(Slot(slot.0 + 1)..=Slot(slot.0 + 2)).next().is_some()
 }

@@ -33,7 +33,7 @@ impl Content {
 }
 
 impl Entry {
-    /// Describes the suggestion's state at `now`. The text is worded to appear after the suggestion's title.
+    /// Describes the state of this suggested cluster change at `now`. The text is worded to appear after the change's title.
     pub fn state_text(&self, now: u64) -> String {
         match self.state(now) {
             State::Open => {

@@ -15,12 +15,13 @@ pub struct Handover {
     pub slots_per_epoch: u64,
 }
 
-/// A change to the ledger's stored handover: it either sets or clears the key shares' expiry.
+/// An update to the key shares' expiry epoch in the ledger: either sets or clears it. The ledger refuses to sign after that epoch, when new
+/// shares take over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandoverChange {
     /// The ledger will refuse every attestation and block after `last_epoch`, because new key shares take over then.
     Promised(Handover),
-    /// The stored last epoch is removed, so the key shares no longer expire.
+    /// The ledger's expiry epoch for the key shares is removed, so the shares can keep signing.
     Withdrawn,
 }
 

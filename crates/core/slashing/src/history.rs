@@ -165,7 +165,8 @@ impl History {
         }
     }
 
-    /// Raises the floor; never lowers it. A message below the floor can still be signed again if its signing root is on record.
+    /// Raises the validator's floor, its lower bound for signing; never lowers it. A message below the floor can still be signed again if
+    /// its signing root is on record.
     pub(crate) fn raise(&mut self, at_least: impl Into<Watermark>) {
         let current = Watermark::from(self.floor);
         let raised = current.raised_to(at_least.into());

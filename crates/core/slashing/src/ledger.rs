@@ -59,8 +59,10 @@ pub struct Ledger<S> {
     is_closed: bool,
 }
 
-/// For each validator, the highest epochs and slot that other processes have signed. The values are copied from the ledger at startup.
-/// After that, only imports and reports from peers raise them. So any higher record in the ledger comes from this process.
+/// For each validator, the highest epochs and slot that were signed outside this process, such as before a restart.
+///
+/// The values are copied from the ledger at startup. Imports and reports from peers raise them, but this process's own signatures do not.
+/// So a ledger record above these values must be this process's own.
 #[derive(Clone, Debug, Default)]
 pub struct Inherited(BTreeMap<GroupKey, Watermark>);
 
@@ -120,7 +122,8 @@ impl<S: Store> Ledger<S> {
         self
     }
 
-    /// Returns the inherited watermarks, to be passed to [`continuing`](Ledger::continuing) after the store is reopened.
+    /// Returns the highest epochs and slots that were signed outside this process, such as before a restart. Pass them to
+    /// [`continuing`](Ledger::continuing) after the store is reopened.
     pub fn inherited(&self) -> &Inherited {
         &self.inherited
     }
@@ -262,8 +265,8 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Compares each validator's watermark in `seen` with the ledger's records. If the watermark is higher, raises the validator's floor to
-    /// that watermark. Returns the validators whose floor was raised. All floors are written in one commit. Unknown validators are ignored.
+    /// Makes the ledger refuse to sign at or below the epochs and slot in `seen`, for each validator where they exceed the ledger's
+    /// records. Returns those validators. All changes are written in one commit. Unknown validators are ignored.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -275,19 +278,17 @@ impl<S: Store> Ledger<S> {
         Ok(behind)
     }
 
-    /// Updates the ledger with signatures that another process has made with this node's key shares, in one durable commit. `seen` has that
-    /// process's highest epochs and slots, as peers report them. Unknown validators are ignored.
+    /// Updates the ledger, in one durable commit, with signatures that another process has made with this node's key shares. `seen` has
+    /// that process's highest epochs and slots, as peers report them. Unknown validators are ignored.
     ///
-    /// `seen` is compared with the [`Inherited`] watermarks: the ledger's highest epochs and slots, not counting what this process has
-    /// recorded. The result lists two groups of validators, in this order. [`Behind::is_ledger_behind`] is true only for the first.
+    /// Compares `seen` with the ledger's state without this process's own records ([`Inherited`]). Returns two groups of validators, in
+    /// this order:
     ///
-    /// First come the validators whose ledger is *certainly behind*, because `seen` is higher. Their floor, the lower limit for signing, is
-    /// raised. This process may already have permitted messages at or below `seen`. The ledger never permits them again, and the caller
-    /// must stop using their permits.
-    ///
-    /// Then come the validators whose ledger is *possibly behind*, because the stored source is more than one epoch below the target. One
-    /// peer's report can raise the target, but raising the source takes f + 1, so the source may have been left too low. Nothing is written
-    /// for them; the caller should check whether any peer reports a higher source.
+    /// 1. *Certainly behind*: `seen` is higher, and [`Behind::is_ledger_behind`] is true. From now on, the ledger refuses to sign at or
+    ///    below `seen`. It may already have permitted such messages, and the caller must stop using those permits.
+    /// 2. *Possibly behind*: the stored source is more than one epoch below the target. The source may be too low, because one peer can
+    ///    raise the target but only f + 1 peers can raise the source. Nothing is written. The caller should check whether any peer reports
+    ///    a higher source.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -321,20 +322,20 @@ impl<S: Store> Ledger<S> {
         Ok(behind.into_iter().chain(possibly_behind).collect())
     }
 
-    /// Finds signatures that peers have seen but that are missing from the ledger. Returns the affected validators.
+    /// Returns the validators for which peers have seen signatures that are missing from the ledger.
     ///
-    /// Unlike [`behind`](Ledger::behind), this method ignores what this process has signed since it started. Only the highest epochs and
-    /// slots are compared, so a newer record would hide an older signature that is missing.
+    /// The comparison ignores what this process has signed, whereas [`behind`](Ledger::behind) includes it. Only the highest epochs and
+    /// slots are compared, so a recent record of this process would hide the fact that an older signature is missing.
     pub fn lacking(&self, seen: &[(GroupKey, Watermark)]) -> Vec<Behind> {
         let comparisons = self.compare_with_inherited(seen);
         comparisons.filter(Behind::is_ledger_behind).collect()
     }
 
-    /// Compares `seen` with the [`Inherited`] watermarks, which are the ledger's highest epochs and slots without this process's own
-    /// records. `seen` has the highest that other processes, such as an earlier run of this node, have signed with the same key shares.
-    /// This process's records are left out because a newer record would raise the watermark past a missing signature and hide it.
+    /// Pairs each known validator's entry in `seen` with the ledger's highest epochs and slot. [`Behind::is_ledger_behind`] then says
+    /// whether the ledger lags.
     ///
-    /// Returns one comparison per known validator in `seen`; [`Behind::is_ledger_behind`] says whether the ledger lags.
+    /// `seen` describes what other processes, such as an earlier run of this node, have signed with the same key shares. So the ledger's
+    /// side leaves out this process's own records (see [`Inherited`]). Those newer records would hide a missing signature.
     fn compare_with_inherited(&self, seen: &[(GroupKey, Watermark)]) -> impl Iterator<Item = Behind> {
         let known = seen.iter().filter(|(key, _)| self.histories.contains_key(key));
         known.map(|&(key, watermark)| Behind { key, ledger: self.inherited.of(&key), seen: watermark })
@@ -420,11 +421,10 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Whether `message` may conflict with something signed by another process that uses this node's key shares. True if this process recorded
-/// `message` in the ledger, and the other process may have signed the same target epoch or slot.
+/// Whether this process recorded `message`, and another process with the same key shares may have signed for the same target epoch or slot.
 ///
-/// `inherited` has the ledger's highest epochs and slot, not counting this process's records. `seen_by_peers` has the highest that the
-/// other process has signed, as the peers report it.
+/// Both other arguments hold highest epochs and a highest slot. `inherited` is from the ledger, without this process's records.
+/// `seen_by_peers` is what the peers have seen the other process sign.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,

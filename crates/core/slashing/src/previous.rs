@@ -54,11 +54,11 @@ impl PreviousSignatures {
         }
     }
 
-    /// Returns the floor that the ledger should have when the current slot is `present`. The ledger refuses a target or slot at or below
-    /// the floor.
+    /// Returns the lower bound for signing that the ledger should store when the current slot is `present`. The ledger refuses a target
+    /// epoch or slot at or below this bound.
     ///
-    /// The floor for targets rises to [`last_target`](Self::last_target) only after that epoch has ended. The floor for slots rises to
-    /// [`last_slot`](Self::last_slot) only after that slot has ended. So the floor never refuses a duty that is still current.
+    /// The bound never blocks a current duty. It includes [`last_target`](Self::last_target) only once that epoch has ended, and
+    /// [`last_slot`](Self::last_slot) only once that slot has ended.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // If the chain stops justifying new epochs, valid attestations keep an old source epoch. So put no limit on the source.

@@ -45,7 +45,7 @@ pub struct Floor {
 }
 
 impl From<Watermark> for Floor {
-    /// Returns the floor that allows only what is above the watermark.
+    /// Turns a validator's highest signed epochs and slot into a lower bound for signing, so that only later messages are allowed.
     fn from(Watermark { vote, block }: Watermark) -> Floor {
         Floor { vote, block }
     }
@@ -58,7 +58,7 @@ impl From<Floor> for Watermark {
     }
 }
 
-/// A validator for which signatures were seen elsewhere that are, or might be, missing from this ledger.
+/// A validator whose records in this ledger are, or might be, behind the signatures that peers have seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Behind {
     /// The validator's public key.
@@ -70,7 +70,7 @@ pub struct Behind {
 }
 
 impl Behind {
-    /// Whether it is certain that the ledger is behind: `seen` has a higher source, target or slot than the ledger.
+    /// Whether the ledger is certainly behind: peers have seen a higher source, target or slot for this validator than the ledger has.
     pub fn is_ledger_behind(&self) -> bool {
         self.seen.exceeds(self.ledger)
     }

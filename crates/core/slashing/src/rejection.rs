@@ -73,7 +73,7 @@ pub enum Rejection {
         /// The lowest source epoch that is allowed.
         floor: Epoch,
     },
-    /// The target is not above the validator's floor (EIP-3076 condition 5).
+    /// The target epoch is not above the validator's low watermark, the ledger's lower bound for signing (EIP-3076 condition 5).
     #[error("target epoch {target_epoch} is not above the validator's low watermark, epoch {floor}")]
     TargetBelowFloor {
         /// The target epoch of the rejected attestation.
@@ -87,7 +87,7 @@ pub enum Rejection {
         /// The slot of both the requested and the recorded block.
         slot: Slot,
     },
-    /// The slot is not above the validator's floor (EIP-3076 condition 1).
+    /// The slot is not above the validator's low watermark, the ledger's lower bound for signing (EIP-3076 condition 1).
     #[error("slot {slot} is not above the validator's low watermark, slot {floor}")]
     SlotBelowFloor {
         /// The slot of the rejected block.
@@ -155,8 +155,8 @@ impl Rejection {
 
     /// Returns a stable code for this rejection, for metrics and logs.
     ///
-    /// A code never changes after its release, so some codes differ from the names of their variants. `watermark` stands for the floor,
-    /// `turn_over` for expired key shares, and `keys_watched` for the doppelganger check.
+    /// A code never changes after its release, so some codes differ from the names of their variants. For example, `SlotBelowFloor` is
+    /// `slot_below_watermark`, `SharesExpired` is `turn_over`, and `DoppelgangerCheck` is `keys_watched`.
     pub fn code(&self) -> &'static str {
         match self {
             Rejection::UnknownValidator => "unknown_validator",

@@ -47,7 +47,7 @@ pub struct Contents {
     pub validators: Vec<(GroupKey, Floor)>,
     /// Every record, in commit order.
     pub records: Vec<(GroupKey, Record)>,
-    /// The last epoch in which these key shares may sign. `None` if no handover is stored.
+    /// The last epoch in which this node's key shares may sign, before new shares take over. `None` if the shares have no expiry.
     pub handover: Option<Handover>,
 }
 

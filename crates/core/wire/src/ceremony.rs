@@ -49,7 +49,8 @@ pub enum Subject {
     Signed(SignedObject),
     /// A dealer's secret shares.
     Shares,
-    /// The channel carries one message per validator, so its messages never replace each other.
+    /// A message of a kind that a peer sends once for each validator. All such messages are kept; a newer one does not replace an older
+    /// one.
     PerValidator,
     /// The message is malformed, so its subject could not be determined.
     Unknown,
@@ -140,7 +141,8 @@ impl Codec {
         Some(OutgoingMessage { to, channel, subject, bytes })
     }
 
-    /// Returns the subject of an encoded message, decoding only as much as necessary.
+    /// Returns what an encoded ceremony message is about, which determines whether it replaces an earlier message. Decodes only as much as
+    /// necessary.
     pub fn subject(channel: Channel, bytes: &[u8]) -> Subject {
         match channel {
             Channel::Endorse | Channel::Endorsement | Channel::Announcement => {

@@ -46,7 +46,8 @@ pub struct Codec {
     pub(crate) peers: Vec<NodePublicKey>,
     pub(crate) shares: ShareMap<qbft::PeerIndex>,
     pub(crate) spec: Arc<Spec>,
-    /// The cluster's validator keys, sorted so that a key can be looked up by its prefix.
+    /// The cluster's validator keys. They are sorted for lookup by prefix, because a bundle of partial signatures names each validator by
+    /// only the first bytes of its key.
     pub(crate) validators: Vec<GroupKey>,
     cache: Mutex<cache::Cache>,
 }

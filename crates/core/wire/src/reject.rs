@@ -64,7 +64,7 @@ pub enum Reject {
     /// A value does not match the hash in its message.
     #[error("the value does not match its claimed hash")]
     ValueHash,
-    /// A fast protocol message has an unknown type, such as one from a later version.
+    /// A message in Phalanx's own peer protocol (the fast protocol) has an unknown type, such as one from a later version.
     #[error("unknown fast protocol message type {0}")]
     FrameType(u8),
     /// A key prefix in a partial signature bundle matches no validator in this node's lock, or matches more than one.
@@ -120,7 +120,7 @@ pub enum Reject {
     /// A priority message claims to be from a node that is not its sender, or not in the cluster.
     #[error("the preferences are for a different node")]
     PeerIdentity,
-    /// A priority message cannot be scored.
+    /// A peer's ranked lists of supported versions, protocols and block types are invalid, for example too long or with duplicates.
     #[error("{0}")]
     Priorities(#[from] PriorityError),
     /// A timestamp is missing or out of range.

@@ -14,7 +14,7 @@ pub struct ShareMap<P>(BTreeMap<P, ShareIndex>);
 /// The reason why a share index could not be bound to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BindFault {
-    /// A participant has no valid share index. All its signatures would be lost.
+    /// One of the participating peers has no valid key share index, so all its partial signatures would be lost.
     #[error("a participant has no share index")]
     MissingShare,
     /// The sender is not a participant.

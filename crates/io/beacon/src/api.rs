@@ -174,7 +174,8 @@ impl BroadcastValidation {
         }
     }
 
-    /// Parses a `broadcast_validation` value. An unknown value selects the strictest level, so that the block is not rejected.
+    /// Parses a `broadcast_validation` value. An unknown value is not an error, because that would cost the block. It selects the strictest
+    /// level instead.
     pub fn of_name(name: &str) -> BroadcastValidation {
         let known = [BroadcastValidation::Gossip, BroadcastValidation::Consensus];
         let known = known.into_iter().find(|level| level.name() == name);

@@ -91,8 +91,8 @@ pub(crate) use validators::{Liveness, ValidatorList, ValidatorQuery};
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
-    /// The position of the first endpoint whose response was used. Set up by [`noting_source`](Client::noting_source), and shared by that
-    /// client's clones.
+    /// Records which endpoint served this client's first result, by its position in the configuration. Set up by
+    /// [`noting_source`](Client::noting_source), and shared by that client's clones.
     source: Option<Arc<OnceLock<usize>>>,
     /// The position of the only endpoint to query, if [`at`](Client::at) has selected one.
     only: Option<usize>,

@@ -145,11 +145,11 @@ pub enum Problem {
     Unverified,
     /// The request or event stream was cancelled, because its endpoint is no longer ranked as preferred.
     Demoted,
-    /// The response is valid, but fails the caller's preference, so other endpoints are tried first. An example is a block header that is
-    /// still optimistic.
+    /// The response is valid, but the caller hopes for a better one, so other endpoints are tried first. An example is a block header that
+    /// is still optimistic.
     SecondBest,
-    /// This endpoint accepted a publication, but that does not count as success: the endpoint is lower-ranked or lagging, and no preferred
-    /// endpoint has the publication.
+    /// This endpoint accepted a message for broadcast, but it is lower-ranked or lagging, and might not propagate the message. No preferred
+    /// endpoint has the message, so this does not count as success.
     AcceptedInReserve,
     /// The responses to the parts of one query come from different branches of the chain, because of a reorg.
     Reorganised,
@@ -204,8 +204,8 @@ impl Error {
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
     }
 
-    /// Whether a publication reached only endpoints that might not propagate it. This counts as success once there is no time left to
-    /// retry.
+    /// Whether only lower-ranked or lagging endpoints accepted a message for broadcast. They might not propagate it, so this counts as
+    /// success only once there is no time left to retry.
     pub fn is_accepted_in_reserve(&self) -> bool {
         let has_accepted = |failure: &EndpointFailure| failure.problem == Problem::AcceptedInReserve;
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(has_accepted))

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 pub struct EnvelopeKey(Identity);
 
 impl EnvelopeKey {
-    /// Generates a key, and returns the content of its secret file.
+    /// Generates a key pair for receiving encrypted partial signatures. Returns the secret key as text, to be stored in a file.
     pub fn generate() -> Zeroizing<String> {
         Identity::generate().to_string().expose_secret().to_owned().into()
     }
@@ -25,15 +25,16 @@ impl EnvelopeKey {
         content.trim().parse().ok().map(EnvelopeKey)
     }
 
-    /// Returns the public key to which envelopes are encrypted.
+    /// Returns the public key to which other operators encrypt their partial signatures for this key's owner.
     pub fn recipient(&self) -> String {
         self.0.to_public().to_string()
     }
 
-    /// Encrypts signatures into an envelope. Returns `None` if `recipient` is not a valid public key.
+    /// Encrypts partial signatures so that only the owner of the public key `recipient` can read them. Returns `None` if `recipient` is not
+    /// a valid public key.
     ///
-    /// Despite their type, the returned values are pieces of the ciphertext. Each piece is as long as a signature, so that the nodes can
-    /// relay it like one.
+    /// The result, an *envelope*, holds no signatures despite its type. It is the ciphertext, cut into signature-sized pieces so that the
+    /// nodes can relay it like a list of signatures.
     pub fn seal(recipient: &str, signatures: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         let recipient: Recipient = recipient.parse().ok()?;
         let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).ok()?;
@@ -49,7 +50,8 @@ impl EnvelopeKey {
         Some(signatures_in(&bytes))
     }
 
-    /// Decrypts an envelope, and returns its signatures unverified. Returns `None` if the envelope is damaged or was made for another key.
+    /// Decrypts the output of `seal`, and returns the partial signatures without verifying them. Returns `None` if the input is damaged or
+    /// was encrypted to another key.
     pub fn open(&self, envelope: &[SignatureBytes]) -> Option<Vec<SignatureBytes>> {
         // An envelope is a byte string that was cut into 96-byte chunks, so that it fits a list of signatures. The string consists of the
         // ciphertext's length, the ciphertext, and padding.

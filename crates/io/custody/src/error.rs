@@ -92,7 +92,7 @@ pub enum Error {
         path: PathBuf,
         /// The hash of the cluster lock that the ledger belongs to.
         lock: Root,
-        /// The last epoch in which those key shares may sign.
+        /// The last epoch in which the old lock's key shares may sign.
         last: Epoch,
     },
     /// The ledger's disk failed.
@@ -158,7 +158,7 @@ pub enum Error {
     },
     /// The keystores of a directory cannot be re-encrypted.
     Conversion {
-        /// The directory.
+        /// The directory whose keystores cannot be re-encrypted.
         directory: PathBuf,
         /// The reason, and what the operator can do.
         why: Explanation,

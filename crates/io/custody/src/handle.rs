@@ -108,8 +108,8 @@ impl CustodyHandle {
         }
     }
 
-    /// Returns a permit to sign the requested blocks and attestations. This call does not write to the slashing protection database (the
-    /// ledger). The permit covers only those blocks and attestations that an earlier call has recorded on disk.
+    /// Returns a permit to sign the requested blocks and attestations, without writing to the slashing protection database (the ledger).
+    /// The permit covers only messages that are already recorded on disk, by an earlier call to `CustodyHandle::permit`.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`]: the disk has failed.
@@ -168,9 +168,8 @@ impl CustodyHandle {
 
 /// Groups the positions of equal messages, because signing them together is much faster. No group is empty.
 ///
-/// The map key is the signing root, and whether a permit can list the message. The root alone is not enough: a `Signed::BlockRoot` has the
-/// same signing root as the full block, but must never be signed. No permit can list a `BlockRoot`, so it never joins the full block's
-/// group.
+/// The map key is the signing root, plus a flag that is true for the blocks and attestations that slashing protection can approve. The flag
+/// keeps a `Signed::BlockRoot` apart from the full block. Both have the same signing root, but a `BlockRoot` must never be signed.
 fn group_equal_messages(messages: &[OrderedMessage]) -> BTreeMap<(Root, bool), Vec<usize>> {
     let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, message) in messages.iter().enumerate() {

@@ -15,7 +15,7 @@ use crate::epoch_clock::EpochClock;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
-    /// Confirm that the cluster is *unchanged*: no earlier ceremony has set a last epoch for the key shares.
+    /// Confirm that the key shares have no expiry epoch yet, which shows that no earlier ceremony has set out to replace them.
     Unchanged,
     /// Report the latest epoch in which the old shares may have signed.
     SignedUpTo,
@@ -40,8 +40,8 @@ pub enum Reply {
     Refused(String),
 }
 
-/// Executes a ceremony's command on the ledger. A *promise* is a record in the ledger. It names the last epoch in which the key shares may
-/// sign.
+/// Executes a key ceremony's command on the slashing ledger. The commands check, set or remove the key shares' expiry: the last epoch in
+/// which they may sign. The code calls that expiry a *promise*.
 ///
 /// # Errors
 /// The epoch is too large for any chain, or the store fails or has failed before.
@@ -74,11 +74,12 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Like [`execute`], but used once there is proof that the cluster lock was replaced. From then on, the last epoch in which the key shares
-/// may sign is a permanent limit.
+/// Like [`execute`], but used once there is proof that the cluster lock was replaced. The key shares' expiry epoch is then permanent, so
+/// two commands differ:
 ///
-/// The `Release` command normally removes that limit. Here it reports success but changes nothing. The `Promise(last)` command requires the
-/// ledger to sign nothing after epoch `last`. Its reply is `Late` if the shares have already signed in a later epoch.
+/// - `Release`, which normally removes the expiry, reports success but changes nothing.
+/// - `Promise(last)`, which sets the expiry, replies `Late` if the shares have signed after `last`, even if the ledger already has an
+///   expiry.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,
@@ -93,11 +94,10 @@ pub(crate) fn execute_after_expiry<S: Store>(
     }
 }
 
-/// Refuses if the ledger already has a last signing epoch.
+/// Refuses if the key shares already have an expiry epoch in the ledger. A ceremony calls this before it sets the expiry, so an existing
+/// one must come from another ceremony.
 ///
-/// This check prevents a second ceremony for the same cluster lock. Two ceremonies would make two sets of new shares with separate ledgers,
-/// and the two sets could sign conflicting messages. A ceremony runs this check before it sets the last epoch. So an existing last epoch
-/// must come from another ceremony.
+/// Two ceremonies for the same cluster lock would make two sets of new shares with separate ledgers, which could sign conflicting messages.
 pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
     match ledger.handover() {
         None => Reply::Done,

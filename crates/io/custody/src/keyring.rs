@@ -23,7 +23,7 @@ type Signatures = Vec<Result<SignatureBytes, SignerError>>;
 pub struct Keyring {
     validators: Lookup,
     secrets: RwLock<Secrets>,
-    /// The validators whose whole keys this keyring holds. This set is empty in a node's keyring.
+    /// The validators for which this keyring holds the full, unsplit private key instead of a share. This set is empty in a node's keyring.
     whole_keys: BTreeSet<GroupKey>,
 }
 
@@ -128,8 +128,10 @@ impl Keyring {
         keyring
     }
 
-    /// Converts `permit` into a [`SigningPermit`] that covers only whole (unsplit) keys. Only test networks use such keys. The ledger need
-    /// not have written the permitted messages to disk yet, because the holder of a whole key could sign without a permit anyway.
+    /// Converts `permit` into a [`SigningPermit`] that covers only whole (unsplit) keys. Only test networks use such keys.
+    ///
+    /// A `SigningPermit` normally proves that the ledger has written the messages to disk. This method skips that proof. It would protect
+    /// nothing, because the holder of a whole key can sign without a permit.
     pub fn permit_whole_keys(&self, permit: &Permit) -> SigningPermit {
         SigningPermit::new(permit, |key| self.whole_keys.contains(key))
     }
@@ -266,7 +268,8 @@ impl fmt::Debug for Keyring {
     }
 }
 
-/// Finds the validator of a secret by its public key.
+/// Maps a key share's public key to the validator that the share belongs to. Also recognises a validator's full key, to reject it with a
+/// specific error.
 struct Lookup {
     by_share: BTreeMap<PublicKeyBytes, GroupKey>,
     group_keys: BTreeSet<PublicKeyBytes>,

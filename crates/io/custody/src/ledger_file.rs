@@ -193,7 +193,7 @@ impl Store for SqliteStore {
         }
     }
 
-    /// Writes the batch in one transaction. A *floor* is a validator's lower bound, below which the ledger permits nothing.
+    /// Writes the batch's new validators, lower signing bounds (floors), signing records and handover change in one transaction.
     fn commit(&mut self, batch: &Batch) -> Result<(), StoreError> {
         // The write makes the cached contents outdated.
         self.contents = None;

@@ -31,7 +31,7 @@ pub struct PageRequest {
 }
 
 /// One page of a paginated read of the ledger (the slashing protection database). It holds the signing histories of a range of validators,
-/// plus the ledger's network and the key shares' last signing epoch.
+/// and the ledger's network. If the node's key shares are being replaced, it also holds the last epoch in which they may sign.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     /// The genesis validators root, which identifies the ledger's network.

@@ -43,7 +43,7 @@ pub(crate) enum Message {
 /// A ledger operation that takes this long is logged as slow. A healthy disk needs only milliseconds.
 const SLOW: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// Starts the thread, and returns its queue.
+/// Starts the thread that owns `ledger`, and returns the channel for sending requests to that thread.
 pub(crate) fn spawn<S, F, E>(ledger: Ledger<S>, clock: EpochClock, reopen: F) -> mpsc::Sender<Message>
 where
     S: LedgerStore + Send + 'static,
@@ -90,14 +90,14 @@ struct LedgerThread<S: Store, F> {
     /// For each validator, the highest epochs and slot that other processes have signed, such as an earlier run of this node. What this
     /// process has permitted is not included.
     inherited: Inherited,
-    /// The last epoch in which the key shares may sign, if any. A ceremony sets this limit for the handover to new shares. The limit can be
-    /// withdrawn.
+    /// The last epoch in which the key shares may sign, if a key ceremony has set one so that new shares can take over. This limit is
+    /// provisional, and can be removed if the change is abandoned.
     promised_handover: Option<Handover>,
-    /// The last epoch in which the key shares may sign. This field is set once there is proof that the cluster lock was replaced. Unlike
-    /// `promised_handover`, this limit is permanent.
+    /// The last epoch in which the key shares may sign, once the node has proof that the cluster has moved on to a new cluster lock. This
+    /// limit is permanent, unlike the one that a key ceremony sets in `promised_handover`.
     expiry: Option<Handover>,
-    /// The validators whose records in the ledger were found to be behind what this node has signed. This is detected from the peers'
-    /// records, or when the ledger is reopened. The next `fast_forward` reports these validators to the node, and empties this list.
+    /// The validators for which the ledger was missing signatures that this node has made. Such gaps show up when the ledger is compared
+    /// with the peers' records, or is reopened. The next `fast_forward` returns these validators and empties the list.
     unreported: Vec<Behind>,
     /// Validators that are slashed on the chain.
     slashed: BTreeSet<GroupKey>,
@@ -199,18 +199,18 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(permit)
     }
 
-    /// Returns a signing permit for those requested blocks and attestations that the ledger has already recorded. Leaves out the messages
-    /// of slashed validators. Writes nothing to the ledger.
+    /// Returns a signing permit for the blocks and attestations in `request`. The permit covers only messages that the ledger has already
+    /// recorded, and excludes slashed validators. Writes nothing to the ledger.
     fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Rejection> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         ledger.set_slashed(self.slashed.clone());
         S::permit_to_sign(ledger, request)
     }
 
-    /// Updates the ledger from the peers' records of this node's signatures. Returns the validators for which the ledger was certainly or
-    /// possibly behind.
+    /// Updates the ledger with what peers have seen this node sign. Returns the validators for which the ledger was, or may have been,
+    /// missing signatures.
     ///
-    /// `seen` holds each validator's highest signed epochs and slot. Afterwards, the ledger refuses anything below them.
+    /// `seen` holds each validator's highest signed epochs and slot. Afterwards, the ledger refuses anything below those values.
     fn fast_forward(
         &mut self,
         mut seen: Vec<(GroupKey, Watermark)>,
@@ -329,10 +329,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 }
 
-/// Caps `mark` at one epoch from now. `mark` holds the highest epochs and slot that this node has signed, according to a peer.
+/// Caps `mark` at one epoch in the future. `mark` is a peer's report of the highest epochs and slot that this node has signed.
 ///
-/// The ledger permits no signature below a mark, and never lowers the mark. So a mark far in the future would stop the validator
-/// permanently. The cap does not affect an honest peer's mark, which is at most a few slots ahead.
+/// The ledger refuses to sign below the reported values, and never lowers them. So a value far in the future would stop the validator
+/// permanently. An honest peer's report is at most a few slots ahead, and is not affected.
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
     // The highest target epoch and block slot that an honest node can have signed by `one_epoch_ahead`.
@@ -344,7 +344,7 @@ fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     Watermark { vote: mark.vote.map(cap_epochs), block: mark.block.map(|slot| slot.min(limits.last_slot())) }
 }
 
-/// Appends the `newer` entries to `list`, and removes the older entries of the same validators.
+/// Appends `newer` to `list`, first removing from `list` every validator that also appears in `newer`.
 fn insert_or_replace(list: &mut Vec<Behind>, newer: Vec<Behind>) {
     let is_superseded = |earlier: &Behind| newer.iter().any(|behind| behind.key == earlier.key);
     list.retain(|earlier| !is_superseded(earlier));

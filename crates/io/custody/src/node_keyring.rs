@@ -20,7 +20,8 @@ impl NodeKeyring {
     /// Returns the validator whose key share has this public key.
     ///
     /// # Errors
-    /// The key is not a share of this node ([`Error::UnknownShare`]), or is a validator's whole key ([`Error::WholeKey`]).
+    /// The key is not a share of this node ([`Error::UnknownShare`]), or is a validator's own public key rather than a share's
+    /// ([`Error::WholeKey`]).
     pub fn validator_of(&self, share: &PublicKeyBytes) -> Result<GroupKey, Error> {
         self.0.validator_of(share)
     }

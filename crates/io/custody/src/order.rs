@@ -52,8 +52,8 @@ pub type NumberedSignature = (usize, Result<SignatureBytes, SignerError>);
 
 /// A list of messages that a signer may sign.
 ///
-/// Adding a block or an attestation consumes a permit of the ledger. Adding an exit, a registration or a deposit needs the operator's
-/// consent.
+/// Adding a block or an attestation consumes a signing permit, which proves that the slashing protection database has recorded the message.
+/// Adding an exit, a registration or a deposit needs the operator's consent.
 #[derive(Debug)]
 pub struct SigningOrder {
     messages: Vec<OrderedMessage>,

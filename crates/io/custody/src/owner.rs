@@ -85,7 +85,7 @@ impl Custody {
         self.state.clone().respond(request).await
     }
 
-    /// Executes a command of a ceremony.
+    /// Executes an operation that a key ceremony requests on the node's secrets or slashing protection database.
     pub async fn execute(&self, command: Command, clock: EpochClock) -> Reply {
         let reply = self.state.request(|response| Message::Command(command, clock, response)).await;
         reply.unwrap_or_else(|| Reply::Refused(Rejection::LedgerClosed.to_string()))

@@ -45,7 +45,8 @@ impl SigningPermit {
 
 /// A storage backend for a node's ledger. Each backend decides whether its records are durable enough to allow signing.
 pub trait LedgerStore: Store + Sized {
-    /// Returns a signing permit for those items that are already recorded on disk. Records nothing new.
+    /// Returns a signing permit for the blocks and attestations in `request`, but only for those already recorded on disk. Records nothing
+    /// new.
     ///
     /// # Errors
     /// [`Rejection::LedgerClosed`].

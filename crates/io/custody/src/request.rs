@@ -11,7 +11,8 @@ use slashing::{Behind, DutyId, Handover, Kind, Permit, Rejection, Signable, Wate
 
 use crate::order::Message;
 
-/// A request to a node's custody. Each variant is documented at the [`CustodyHandle`](crate::CustodyHandle) method of the same name.
+/// A request to the component that holds the node's key shares and slashing protection database. Each variant is documented at the
+/// [`CustodyHandle`](crate::CustodyHandle) method of the same name.
 #[derive(Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the methods of `CustodyHandle` document the variants")]
 pub enum Request {
@@ -39,7 +40,7 @@ pub enum Response {
     Done,
 }
 
-/// The granted items, and the refused validators with the reason for each.
+/// The blocks and attestations that the ledger allows to be signed, and the validators that it refused, each with the reason.
 pub(crate) type Grants = (Vec<slashing::Item>, Vec<(GroupKey, Rejection)>);
 
 /// A message to sign, reduced to the few fields that determine its signing root. The holder of the key shares computes that root itself,
@@ -55,7 +56,8 @@ pub enum ReducedMessage {
     Other(DomainType, Epoch, Root),
 }
 
-/// The signatures of one [`ReducedMessage`]. Several validators may sign the same message.
+/// The signatures that one or more validators made for the same message. The request gave that message as a [`ReducedMessage`], with only
+/// the fields that determine its signing root.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Signatures {
     /// The signing root hashed to the curve, if anything was signed.
@@ -67,9 +69,10 @@ pub struct Signatures {
 /// The reason why a validator's key share did not sign a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Denial {
-    /// The custody does not hold this validator's key share.
+    /// The node has not loaded this validator's key share.
     NoShare,
-    /// The ledger has not recorded the message, or the message needs the operator's consent.
+    /// The message is a block or an attestation that the ledger has not recorded. Or it is an exit, a registration or a deposit, which
+    /// needs the operator's consent.
     NotPermitted,
 }
 

@@ -17,7 +17,8 @@ pub struct ShareDirectory<'a> {
     pub path: &'a Path,
     /// The passphrase for the keystores that have no password of their own.
     pub passphrase: Option<&'a Passphrase>,
-    /// The location of the node's key cache, which is read but never written here.
+    /// The path of the key cache, a file of the keystores' decryption keys that speeds up opening them. It is only read here, never
+    /// written.
     pub key_cache: Option<&'a Path>,
 }
 

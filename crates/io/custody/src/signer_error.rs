@@ -12,7 +12,8 @@ pub enum SignerError {
         /// The validator.
         key: GroupKey,
     },
-    /// The ledger has not recorded the message, or the message needs the operator's consent.
+    /// The message is a block or an attestation that the ledger has not recorded. Or it is an exit, a registration or a deposit, which
+    /// needs the operator's consent.
     NotPermitted {
         /// The validator.
         key: GroupKey,

@@ -189,8 +189,8 @@ pub(crate) fn for_http() -> Resolver {
     HTTP.clone()
 }
 
-/// Waits for the first lookup of the URL's host. Call this before a request's timeout starts: a first lookup has no fallback, and its
-/// duration says nothing about the server.
+/// Waits for the first DNS lookup of the URL's host. Call this before starting a request's timeout, so that slow DNS does not look like a
+/// slow server. Only later lookups can fall back on cached addresses.
 pub async fn await_first_lookup(url: &Url) {
     if let Some(name) = url.domain() {
         HTTP.await_first_lookup(name).await;

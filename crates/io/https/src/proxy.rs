@@ -20,8 +20,8 @@ static ENABLED: OnceLock<Vec<Proxy>> = OnceLock::new();
 
 /// Makes every [`outward_client`](crate::outward_client) created after this call use the proxies from the environment variables.
 ///
-/// It is not an error if no proxy variable is set. A command run from a shell may read the settings of a service that enables proxies,
-/// without having that service's environment variables.
+/// Succeeds even if no proxy variable is set. A service's config may enable proxies, and a command run from a shell reads that config but
+/// lacks the service's environment.
 ///
 /// # Errors
 /// Fails if a variable holds an unusable proxy URL. The message never contains the URL.

@@ -39,8 +39,8 @@ impl RetriedRequest<'_> {
     /// Awaits the `main` attempt, and sends hedged requests when the policy calls for them. Each attempt needs its own timeout.
     ///
     /// # Errors
-    /// Returns only the main attempt's error. If `may_concern_duplicate` is true for that error, pending hedges are awaited first, because
-    /// one of them may have reached the endpoint earlier.
+    /// Returns only the main attempt's error. The endpoint may have rejected that attempt as a duplicate of a hedge that arrived first.
+    /// `may_concern_duplicate` identifies such errors, and for those the pending hedges are awaited before failing.
     pub async fn send<T, E, F>(
         &self,
         main: impl Future<Output = Result<T, E>>,

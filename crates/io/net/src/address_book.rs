@@ -20,7 +20,8 @@ pub(crate) struct AddressBook {
     seen: BTreeMap<PeerIndex, Multiaddr>,
     /// Peers whose next dial uses only their configured addresses.
     doubted: BTreeSet<PeerIndex>,
-    /// Addresses that are not dialled for a while, because another of the peer operator's programs responds there.
+    /// Addresses that are not dialled for a while, because they lead to the wrong process with the peer's ID, such as a key ceremony
+    /// instead of a node.
     avoided: Vec<(PeerIndex, Multiaddr, Instant)>,
 }
 
@@ -101,7 +102,8 @@ impl AddressBook {
         self.avoided.retain(|(of, ..)| *of != peer);
     }
 
-    /// Stops dialling `address` until `until`, because another of the peer operator's programs responds there.
+    /// Stops dialling `address` until `until`. Used if the address leads to the wrong process with the peer's ID, such as a key ceremony
+    /// instead of a node.
     pub(crate) fn avoid(&mut self, peer: PeerIndex, address: &Multiaddr, until: Instant) {
         self.avoided.push((peer, without_identity(address), until));
     }

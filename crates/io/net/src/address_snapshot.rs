@@ -24,7 +24,7 @@ pub struct AddressSnapshot {
 pub struct PeerAddresses {
     /// The peer's announced and observed addresses, excluding loopback.
     pub learned: Vec<Multiaddr>,
-    /// The routes on which the peer responds in time.
+    /// The routes (direct or relayed) of the connections to the peer that have no overdue ping.
     pub ways: BTreeSet<Way>,
     /// If the peer acts as a relay, an address at which a node outside the cluster might reach it.
     pub rendezvous_point: Option<RendezvousPoint>,

@@ -65,7 +65,7 @@ pub enum Event {
     Reached {
         /// The peer that reported the step.
         peer: PeerIndex,
-        /// The peer's step. It may be lower than before if the peer has restarted.
+        /// The step of the key ceremony that the peer has reached. It may be lower than before if the peer has restarted.
         step: u64,
     },
     /// A message for the ceremony.

@@ -106,7 +106,7 @@ impl Class {
         self.protocol()
     }
 
-    /// Returns the protocols of all message classes, including the shared-stream variants.
+    /// Returns the libp2p protocols for all kinds of message, including the protocols that send many messages on one long-lived stream.
     pub(crate) fn protocols() -> Vec<StreamProtocol> {
         let shared = SHARED.map(|(.., id)| StreamProtocol::new(id));
         let own = Class::ALL.map(Class::protocol).into_iter();

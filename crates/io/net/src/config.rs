@@ -19,8 +19,9 @@ pub struct Config {
     pub host: HostConfig,
     /// The cluster's lock hash, which is sent to peers.
     pub lock_hash: [u8; 32],
-    /// A hash that identifies the cluster's key shares. A node with different shares belongs to another cluster, even if the operators are
-    /// the same. Adding validators does not change the hash, because the nodes adopt a new lock one at a time.
+    /// A hash that identifies the cluster's key shares. A node with a different hash belongs to another cluster, even if the operators are
+    /// the same. The hash stays the same when validators are added, so that the nodes stay connected while they adopt the new lock one at a
+    /// time.
     pub key_shares: [u8; 32],
     /// The public keys of the cluster's validators. In a bundle of partial signatures, a validator from this list is identified by just a
     /// few bytes. Any other validator is identified by its full public key.
@@ -50,8 +51,8 @@ pub struct HostConfig {
     pub limits: Limits,
     /// Receives the peer ID of every inbound connection that is rejected for not being one of the peers.
     pub refused: Option<mpsc::Sender<PeerId>>,
-    /// The subprotocol (a side channel on running nodes' connections) over which this host talks to its peers. `None` for the host of the
-    /// running node itself, and for a host that works without any running node.
+    /// If set, this host talks to its peers over the given side channel, which shares the connections of the cluster's running nodes.
+    /// `None` for a node's main host, and for a host that is used while no node is running.
     pub subprotocol: Option<Subprotocol>,
 }
 
@@ -63,11 +64,13 @@ pub(crate) struct Software<'a> {
     pub(crate) purpose: Purpose,
 }
 
-/// What a host is used for. An operator may run several hosts with the same key at once: a node, a ceremony that changes its cluster, and
-/// the changed cluster's node. Each must find the peer's host with the same purpose.
+/// What a libp2p host is used for. A host must connect to the peer's host that has the same purpose.
+///
+/// The peer ID alone does not identify that host. An operator may run several with one key at once: a node, a ceremony that changes the
+/// cluster, and the changed cluster's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// Runs the cluster whose key shares have this hash.
+    /// The host belongs to a running node. The value is the hash of the cluster's key shares.
     Cluster([u8; 32]),
     /// Runs a key ceremony.
     Ceremony,
@@ -76,8 +79,8 @@ pub(crate) enum Purpose {
     /// Connects to a cluster's running nodes as a guest. A guest may only use a subprotocol, which is a side channel on those nodes'
     /// connections.
     Guest,
-    /// Connects briefly to running nodes, to ask whether this node's cluster lock has been replaced. This works like `Guest`, over a side
-    /// channel, but the connections are only logged at debug level.
+    /// The host connects briefly to running nodes, to ask whether this node's cluster lock has been replaced. It may only use a side
+    /// channel, not the duty protocols. Its connections are logged only at debug level.
     Visit,
 }
 
@@ -98,7 +101,8 @@ impl Purpose {
         }
     }
 
-    /// Returns true if the peer's `protocol_version` announces a different purpose. Other software does not announce one.
+    /// Returns true if the peer's identify `protocol_version` shows that its host is used for something other than this one, such as a key
+    /// ceremony instead of running a node. Returns false for other software, which announces no purpose.
     pub(crate) fn differs_from(self, protocol_version: &str) -> bool {
         let runs_cluster = announced_shares(protocol_version).is_some();
         let is_visited = matches!(self, Purpose::Guest | Purpose::Visit) && runs_cluster;
@@ -111,10 +115,10 @@ impl Purpose {
 /// The peers that have announced key shares different from this node's, each with the first 8 bytes of those shares' hash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherShares {
-    /// Peers that announced different key shares, and have not connected with matching ones since.
+    /// The peers that announced a key share hash different from this node's, and have not connected with the same hash since.
     pub instead: BTreeMap<PeerIndex, [u8; 8]>,
-    /// Peers whose operator has run two nodes at once, as happens after `phalanx edit`: one connected node with matching key shares, and
-    /// one with different key shares. The value is the first 8 bytes of the hash of those different shares.
+    /// The peers that have run two nodes at once, as happens after `phalanx edit`. One node is connected and has the same key share hash as
+    /// this node. The value is the first 8 bytes of the other node's hash.
     pub beside: BTreeMap<PeerIndex, [u8; 8]>,
 }
 
@@ -150,6 +154,6 @@ pub struct NodeInfo {
     pub nickname: String,
     /// Whether this node requests blocks from builders.
     pub builder_api: bool,
-    /// True if `builder_api` was adopted from the peers rather than set by the operator.
+    /// True if the operator has not set `builder_api`, so this node follows its peers' setting.
     pub follows_on_builders: bool,
 }

@@ -11,7 +11,8 @@ tokio::task_local! {
     static CONTAINED: ();
 }
 
-/// Returns true if the calling code runs contained, so that the network would survive its panic.
+/// Returns true if a panic in the calling code would be caught, and would cost only one connection or message instead of ending the
+/// process.
 pub fn is_contained() -> bool {
     CONTAINED.try_with(|()| ()).is_ok()
 }
@@ -26,7 +27,7 @@ pub(crate) fn contained<F: Future>(task: F) -> impl Future<Output = F::Output> {
     CONTAINED.scope((), task)
 }
 
-/// The configuration of a swarm whose connections run in contained tasks.
+/// Returns a swarm configuration that catches panics in each connection's task, so that a panic closes only that connection.
 pub(crate) fn swarm_config() -> libp2p::swarm::Config {
     libp2p::swarm::Config::with_executor(|connection: BoxFuture<'static, ()>| {
         tokio::spawn(contained(connection));

@@ -13,7 +13,7 @@ pub enum Error {
     PeerOrder {
         /// The position in the configured peer list at which the numbering is wrong. The peer there should have had this index.
         expected: usize,
-        /// The index of the peer at that position.
+        /// The index that the misnumbered peer actually has.
         found: PeerIndex,
     },
     /// Two peers have the same index.

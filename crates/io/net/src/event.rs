@@ -47,7 +47,7 @@ pub enum Event {
     },
     /// Builder registrations that the peer uses instead of those in the lock, not yet verified.
     Registrations {
-        /// The peer that sent them.
+        /// The peer that sent the registrations.
         from: PeerIndex,
         /// The registrations.
         registrations: Vec<SignedValidatorRegistration>,
@@ -60,7 +60,7 @@ pub enum Event {
     PeerInfo {
         /// The peer.
         peer: PeerIndex,
-        /// The information.
+        /// What the peer reports about itself.
         info: PeerInfo,
         /// The peer's clock minus ours, in nanoseconds.
         clock_offset_ns: i64,
@@ -71,12 +71,12 @@ pub enum Event {
     PeerAnnouncement {
         /// The peer.
         peer: PeerIndex,
-        /// The information.
+        /// What the peer reports about itself.
         info: PeerInfo,
     },
     /// A peer is querying what we have seen it sign, and is waiting for the response.
     WatermarkQuery {
-        /// The peer.
+        /// The peer that asks what this node has seen it sign.
         from: PeerIndex,
         /// The query.
         query: WatermarkQuery,

@@ -19,7 +19,7 @@ pub enum PeerFault {
     /// The peer opened a stream, but its message did not arrive in time.
     #[error("{}: the message did not arrive within the receive deadline", .0.name())]
     Stalled(Class),
-    /// The peer exceeded its limit, so the message was dropped.
+    /// The peer sent more messages than this node could handle in time, so the message was dropped.
     #[error("{}: too many messages to handle in time", .0.name())]
     Overrun(Class),
     /// The message was refused.
@@ -35,7 +35,7 @@ pub enum PeerFault {
     Entry {
         /// The message class.
         class: Class,
-        /// The entry's key as received, shortened.
+        /// The validator key of the rejected partial signature, as the peer sent it but truncated for display.
         entry: String,
         /// Why the entry was rejected.
         reject: Reject,

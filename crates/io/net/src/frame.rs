@@ -83,7 +83,7 @@ impl Budget {
     }
 }
 
-/// A received message and its share of the peer's budget.
+/// A received message. It counts towards the limit on bytes buffered for its sender.
 #[derive(Debug)]
 pub(crate) struct Received {
     pub(crate) bytes: Bytes,

@@ -39,7 +39,8 @@ enum Source {
     Stranger(IpAddr),
     /// An unknown sender over QUIC or a relay. Its address or identity is unverified and free to forge, so all such senders count as one.
     Unproved { is_relayed: bool },
-    /// A peer's IPv4 address or IPv6 /64 network. QUIC is counted separately, so that a forged packet cannot evict a TCP connection.
+    /// A peer's IPv4 address or IPv6 /64 network. QUIC and TCP handshakes count as different sources, so that forged QUIC packets cannot
+    /// get the peer's pending TCP handshake evicted.
     PeersAddress { address: IpAddr, is_quic: bool },
     /// A relayed connection that comes from this peer, according to the relay.
     PeersCircuit(PeerId),

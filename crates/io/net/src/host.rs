@@ -158,8 +158,9 @@ impl Host {
 
     /// Queues a consensus message, which is retried until `expires`. `message.message` must be signed, see [`wire::charon::sign`].
     ///
-    /// A fast-protocol peer gets only the message's own value, and only if `sends_value` is set. Any other peer gets all values, or no
-    /// message at all if [`wire::charon::can_encode`] is false.
+    /// The message and its justification refer to proposed values by hash. A peer on Charon's protocol gets all of these values attached,
+    /// or no message if [`wire::charon::can_encode`] is false. A fast-protocol peer never gets the justification's values, and gets the
+    /// message's value only if `sends_value` is set.
     pub fn send_consensus(&self, to: To, message: &ConsensusMessage, sends_value: bool, expires: Instant) {
         let vote = Content::Vote { message: message.clone(), sends_value };
         self.send(Class::Consensus, self.recipients(to), vote, expires);
@@ -207,7 +208,8 @@ impl Host {
         query.await.unwrap_or(Err(WatermarkQueryError::Failed))
     }
 
-    /// Exchanges priorities with all peers. Returns those listed by at least `minimum` of the nodes that respond in time.
+    /// Exchanges priorities (preferred versions, protocols and proposal types) with all peers. Returns the priorities listed by at least
+    /// `minimum` of the nodes that respond in time.
     pub async fn common_priorities(&self, slot: Slot, minimum: usize, timeout: Duration) -> Option<Value> {
         let Shared { priorities, priority_clients, codec, shutdown, .. } = &*self.0;
         let exchange = priorities.with(priority_clients, codec, slot, timeout);
@@ -244,7 +246,8 @@ impl Host {
         self.0.local_info.update(|info| info.has_backup = Some(has_backup));
     }
 
-    /// Sets whether this node reports to its peers that its ledger has recorded a last epoch in which its key shares may sign.
+    /// Sets whether this node announces to its peers that its key shares will expire. They expire once the ledger has recorded their last
+    /// signing epoch.
     pub fn set_shares_expire(&self, has_promised: bool) {
         self.0.local_info.update(|info| info.has_promised = has_promised);
     }
@@ -254,8 +257,8 @@ impl Host {
         self.0.local_info.update(|info| info.gloas_gaps = bits);
     }
 
-    /// Sets the latest slot in which this node failed to sign and the operator has since dismissed the failure. The slot is reported to
-    /// peers, so that they dismiss the failure too.
+    /// Sets the slot of this node's latest signing failure that the operator has dismissed. The slot is reported to peers, so that they
+    /// dismiss the failure too.
     pub fn set_repaired_slot(&self, slot: Option<u64>) {
         self.0.local_info.update(|info| info.repaired_slot = slot);
     }
@@ -286,7 +289,8 @@ impl Host {
         self.0.other_shares.clone()
     }
 
-    /// Returns a handle that lets other hosts share this host's connections, each in a [`Subprotocol`](crate::Subprotocol).
+    /// Returns a handle through which another host, such as a key ceremony's, can reuse this host's connections. Each such host gets its
+    /// own side channel, a [`Subprotocol`](crate::Subprotocol).
     pub fn carrier(&self) -> Carrier {
         self.0.carrier.clone()
     }

@@ -95,7 +95,7 @@ pub enum QueryError {
     /// No connection has been established yet.
     #[error("the node is unreachable")]
     Unreachable,
-    /// The peer closed the connection immediately, has not opened the subprotocol, or did not respond.
+    /// The peer closed the connection immediately, is not listening on the side channel that the query uses, or did not respond.
     #[error("the remote node rejected this node")]
     Refused,
 }
@@ -126,7 +126,8 @@ impl Host {
         Host::start_for(Purpose::Joining, config, limits).await
     }
 
-    /// Starts a host that only sends queries, over a subprotocol of nodes that [admit it as a visitor](crate::Carrier::admit_visitor).
+    /// Starts a host that only connects briefly to running nodes, to send them queries over a side channel. Each of those nodes must [admit
+    /// it as a visitor](crate::Carrier::admit_visitor).
     ///
     /// # Errors
     /// As [`Host::start`].

@@ -24,7 +24,8 @@ pub struct Limits {
     pub negotiating_streams: usize,
     /// Maximum inbound streams per peer that are being read or verified.
     pub streams_per_peer: usize,
-    /// Maximum bytes per peer in inbound frames that are being read, being verified, or queued for the node. Must exceed the largest frame.
+    /// Maximum bytes per peer in inbound frames that are being read, being verified, or waiting in the local event queue. Must exceed the
+    /// largest frame.
     pub bytes_per_peer: usize,
     /// Maximum unread bytes per peer, across all its connections. Above this limit, the stream that buffers the most is reset.
     pub unread_per_peer: usize,
@@ -64,8 +65,8 @@ pub struct Limits {
     /// For this long after startup, a cluster's host redials at short intervals. When the cluster switches to a new lock, all nodes restart
     /// at about the same time, and must find each other before the next duty.
     pub eager_start: Duration,
-    /// Connections to a peer that open within this window count as one session, because both sides may have dialled at the same time. A
-    /// connection that the peer opens later means that the peer has restarted, since a peer that is still connected does not dial.
+    /// The window in which several new connections to a peer count as a simultaneous dial by both sides. If the peer opens another
+    /// connection after this window, it has restarted, because a connected peer does not dial.
     ///
     /// This is also how long a connection must last to reset the redial backoff.
     pub same_session: Duration,

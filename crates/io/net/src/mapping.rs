@@ -90,7 +90,7 @@ pub struct PortMapping {
     state: watch::Receiver<Mapping>,
     /// Stops the mapping thread. Sending `true` also removes the mapping.
     stop: Option<oneshot::Sender<bool>>,
-    /// Gets a message after each attempt, and closes when the thread ends.
+    /// Gets a message each time the background thread has tried to map the port. Closes when that thread ends.
     progress: mpsc::Receiver<()>,
 }
 

@@ -46,14 +46,14 @@ pub(crate) struct Mesh {
     /// Streams that peers open.
     pub(crate) inbound: mpsc::Receiver<Inbound>,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Sends requests to dial a peer soon. The requests are ignored if this host is a subprotocol (a side channel) on another host's
-    /// connections. In that case, the peers are dialled when the subprotocol opens.
+    /// Sends requests to dial a peer soon. The requests are ignored if this host reuses another host's connections. Its peers are then
+    /// dialled when it opens its side channel on those connections.
     pub(crate) dial_requests: mpsc::Sender<PeerIndex>,
-    /// Receives each peer for which a connection reached the wrong process of the right operator. For example, a key ceremony may reach the
-    /// operator's running node, which has the same peer ID.
+    /// Receives a peer's index whenever a connection reaches the wrong process with that peer's ID. For example, a key ceremony may reach
+    /// the operator's running node.
     pub(crate) other_programs: mpsc::Receiver<PeerIndex>,
-    /// The peers that have announced a different key share hash from this node's, which means that they run another generation of the
-    /// cluster's key shares. A peer is removed from `OtherShares::instead` once it connects with a matching hash.
+    /// The peers whose key shares are older or newer than this node's, according to the hash that they announced. A peer is removed from
+    /// `OtherShares::instead` once it connects with the same hash as this node.
     pub(crate) other_shares: watch::Receiver<OtherShares>,
     /// The listen addresses, with the ports that were actually bound.
     pub(crate) listening: Vec<Multiaddr>,
@@ -61,10 +61,12 @@ pub(crate) struct Mesh {
     pub(crate) carrier: Carrier,
 }
 
-/// Capacity of the channels to and from the driver. Further messages are either redundant or wait for room.
+/// The capacity of the channels to and from the task that drives the swarm. If a channel is full, a redundant message is dropped, and any
+/// other message waits.
 const REQUESTS: usize = 16;
 
-/// Keeps all peers connected until shutdown, either with a new swarm or over the connections of the subprotocol's carrier.
+/// Keeps all peers connected until shutdown. Reuses the connections of another running host if `host.subprotocol` names one, and otherwise
+/// starts a new swarm.
 ///
 /// The future is boxed so that libp2p's swarm is compiled only here, and not in every crate that polls it.
 #[inline(never)]

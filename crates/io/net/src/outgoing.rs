@@ -12,8 +12,8 @@ use crate::frame::Frame;
 
 /// The content of an outgoing message.
 pub(crate) enum Content {
-    /// A consensus message. Phalanx's fast encoding includes only the consensus value that the message itself refers to, and only if
-    /// `sends_value` is set.
+    /// A consensus message. In Phalanx's fast encoding, the proposed value is attached only if `sends_value` is set, and the values in the
+    /// message's justification are never attached.
     Vote {
         message: ConsensusMessage,
         sends_value: bool,

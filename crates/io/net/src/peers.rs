@@ -99,8 +99,8 @@ pub fn multiaddr(text: &str) -> Result<crate::Multiaddr, String> {
     format!("/dns/{host}/tcp/{port}").parse().map_err(|_| expected())
 }
 
-/// Builds the peer configuration for the operators' nodes. An address from `--p2p-peers` replaces the address in the operator's ENR. During
-/// a cluster change, a different process of the same operator may be listening at the ENR's address.
+/// Builds the peer configuration for the operators' nodes. An address from `--p2p-peers` replaces the address in the operator's ENR. The
+/// ENR's address is not kept as a fallback, because during a cluster change it may lead to a different process of the same operator.
 ///
 /// # Errors
 /// An address is invalid, or refers to an operator that does not exist.

@@ -70,7 +70,8 @@ impl MessageReceiver {
     /// Reads and handles the messages on a shared stream, which is a long-lived stream that carries many small messages. Handling them one
     /// at a time slows down a peer that sends too many.
     ///
-    /// In the fast encoding, a stream may carry one large message instead, so its first message has a higher size limit.
+    /// With `Encoding::Fast`, a peer may also open a stream for a single large message. So the first message has a higher size limit, and a
+    /// large message ends the stream.
     async fn handle_all(
         &self,
         from: PeerIndex,

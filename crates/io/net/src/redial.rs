@@ -14,7 +14,7 @@ pub(crate) struct Redial<K> {
     /// Connections shorter than this do not reset the backoff.
     lasting: Duration,
     jitter_seed: u64,
-    /// A temporary lower cap on the backoff: when it ends, and its value.
+    /// The end time and the value of a temporary, lower cap on the backoff.
     eager: Option<(Instant, Duration)>,
     absent: BTreeMap<K, Absent>,
     /// The connected peers, each with the time it connected and its backoff state before that.
@@ -42,7 +42,7 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         }
     }
 
-    /// Caps the backoff at `cap` until `until`. It only starts to grow after that.
+    /// Limits the backoff to `cap` for a start-up period that ends at `until`. The backoff only starts to grow after that period.
     pub(crate) fn eager(self, until: Instant, cap: Duration) -> Redial<K> {
         Redial { eager: Some((until, cap)), ..self }
     }

@@ -148,7 +148,7 @@ impl RelayHost {
     }
 }
 
-/// The task that owns the swarm.
+/// The state of the background task that drives the P2P relay's libp2p swarm.
 struct Relaying {
     swarm: Swarm<Behaviour>,
     listen: Vec<Multiaddr>,

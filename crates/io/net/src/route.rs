@@ -1,5 +1,7 @@
-//! Finds the route by which this machine reaches the internet. A VPN hides the home IP address, so a node may only publish addresses that
-//! its outgoing traffic reveals anyway.
+//! Finds the route by which this machine reaches the internet, to decide which of its IP addresses a node may publish.
+//!
+//! Behind a VPN, publishing the home IP address would undo the VPN's privacy. So a node only publishes addresses that its outgoing traffic
+//! already reveals.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
@@ -11,8 +13,8 @@ use crate::address::{ip_of, is_public_ip};
 const ANY_IPV4: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 77);
 const ANY_IPV6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0xffff, 0xffff, 0, 0, 0, 1);
 
-/// The public addresses that this machine may publish: those that its traffic reveals anyway, and those that the operator chose to listen
-/// on.
+/// The public IP addresses that this machine may announce to others. These are the source addresses of its outgoing traffic, which are no
+/// secret, and the listen addresses that the operator chose.
 #[derive(Clone, Debug, Default)]
 pub struct Exposure {
     shown: Vec<IpAddr>,
@@ -30,8 +32,8 @@ impl Exposure {
         Exposure { shown }
     }
 
-    /// Calls `Exposure::now` to find the addresses that this machine may publish. The IP addresses in `listen` are always included, because
-    /// the operator configured them.
+    /// Returns the public IP addresses that this machine may announce to others: the source addresses of its outgoing traffic, and the
+    /// addresses in `listen`, which the operator configured.
     pub(crate) fn of_listener(listen: &[Multiaddr]) -> Exposure {
         Exposure::now(listen.iter().filter_map(ip_of))
     }
@@ -74,7 +76,7 @@ fn source_towards(host: IpAddr) -> Option<IpAddr> {
 /// The route of this machine's outgoing IPv4 traffic.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct WayOut {
-    /// The traffic's source address.
+    /// The source address of outgoing IPv4 packets.
     pub(crate) source: Ipv4Addr,
     /// The next-hop router. `None` for a tunnel that has none, or whose routes are in another table.
     pub(crate) gateway: Option<Ipv4Addr>,
@@ -99,10 +101,11 @@ impl WayOut {
         Some(WayOut::of(&table, source, &Exit { name, is_tunnel: interface.is_p2p() }))
     }
 
-    /// Determines how this machine's traffic reaches the internet, from `table`, the text of Linux's main routing table.
+    /// Determines how this machine's traffic reaches the internet. `table` is the text of Linux's main routing table, and `exit` is the
+    /// interface that the traffic actually leaves through.
     ///
-    /// A VPN sets `is_detour` in one of two ways. OpenVPN adds two `/1` routes, so the best route is not the default route. wg-quick and
-    /// Tailscale bypass the table with a policy rule, so the best route does not use the interface `exit`.
+    /// Two signs of a VPN set `is_detour`. With OpenVPN, the best route is one of two `/1` routes instead of the default route. With
+    /// wg-quick and Tailscale, a policy rule bypasses the table, so the best route does not use `exit`.
     fn of(table: &str, source: Ipv4Addr, exit: &Exit) -> WayOut {
         let routes = table.lines().filter_map(Route::parse);
         let matching = routes.filter(|route| ANY_IPV4 & route.mask == route.destination);

@@ -169,8 +169,8 @@ impl PeerSender {
         }
     }
 
-    /// Offers the peer a shared stream. The protocol that it accepts reveals its encoding. Returns `None` if it needs one stream per
-    /// message.
+    /// Tries to open a long-lived stream that carries many messages. The negotiated protocol determines the encoding. Returns `None` if the
+    /// peer only supports one stream per message.
     async fn offer_shared_stream(&self) -> Result<Option<Accepted>, OpenError> {
         let mut protocols: Vec<_> = self.class.shared_protocols().collect();
         if protocols.is_empty() {
@@ -184,11 +184,11 @@ impl PeerSender {
         Ok(Encoding::of_shared(&protocol).map(|encoding| (encoding, stream, counted())))
     }
 
-    /// If the message is large and in Charon's encoding, returns a ticket: its place in the queue of large messages, which are written one
-    /// at a time. In that encoding, votes repeat the proposal and must not overtake it.
+    /// Returns the message's place in the queue of large messages, which are written one at a time. Only large messages in Charon's
+    /// encoding are queued. There, each consensus vote contains the whole proposed value, and must not overtake the proposal.
     ///
-    /// The fast encoding needs no queue, because its votes do not repeat the proposal. A queue would also make a proposal wait behind a
-    /// payload or another duty's value.
+    /// Votes in the fast encoding do not contain the value, so they need no queue. A queue would also make a proposal wait behind a payload
+    /// or another duty's value.
     fn ticket(&self, message: &QueuedMessage, encoding: Encoding) -> Option<LockTicket> {
         self.write_order.ticket(if encoding == Encoding::Charon { message.outgoing.weight() } else { 0 })
     }

@@ -29,7 +29,7 @@ const REOPEN_DELAY: Duration = Duration::from_millis(500);
 /// The state of the shared stream to one peer for one message class.
 #[derive(Default)]
 pub(crate) struct SharedStream {
-    /// The number of the peer session to which the other fields apply.
+    /// The peer's session number, which changes when the peer reconnects. The other fields are only valid for this session.
     session: Option<u64>,
     /// The wire encoding that the peer accepts. It is learned by trying to open a shared stream, and is `None` until the peer has responded
     /// to such an attempt in this session.
@@ -96,8 +96,8 @@ impl SharedStream {
         self.encoding.unwrap_or(Encoding::Charon)
     }
 
-    /// Handles a message that the current encoding cannot represent. If the peer's encoding is still unknown, keeps the message until after
-    /// the next attempt to open a shared stream. Otherwise drops the message.
+    /// Handles a message that cannot be sent in the encoding currently assumed for the peer. If the peer's encoding is confirmed, drops the
+    /// message. Otherwise keeps the message until after the next attempt to open a stream, which negotiates the encoding.
     pub(crate) fn withhold(&mut self, message: QueuedMessage) {
         if self.encoding.is_none() {
             self.keep(message, Instant::now());
@@ -129,8 +129,8 @@ impl SharedStream {
 
     /// Waits until the stream breaks, and then discards it.
     ///
-    /// A connection can close while another one keeps the session alive. Without this wait, the loss would go unnoticed until the next
-    /// write.
+    /// The stream's connection can close while the peer stays connected through another one. This method detects that case, which would
+    /// otherwise go unnoticed until the next write.
     pub(crate) async fn broken(&mut self) {
         let Some(open) = &mut self.open else { return std::future::pending().await };
         // The peer never writes to a shared stream, so a read returns only when the stream has ended.
@@ -142,7 +142,7 @@ impl SharedStream {
     /// are only resent after that attempt.
     ///
     /// The delay matters if the peer is shutting down. Messages resent immediately would only reach the exiting process. With the delay,
-    /// the peer's session ends first, and its next session gets the messages.
+    /// the peer disconnects first, and gets the messages when it reconnects.
     fn give_up(&mut self) {
         self.open = None;
         self.offer_at = Some(Instant::now() + REOPEN_DELAY);

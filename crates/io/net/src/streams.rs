@@ -74,8 +74,8 @@ pub(crate) fn is_rejection(error: &std::io::Error) -> bool {
 #[derive(Debug)]
 pub(crate) struct OpenRequest {
     pub(crate) protocols: Vec<StreamProtocol>,
-    /// Whether the stream may be opened on a recovery link. That is a connection to a node with another generation of key shares, kept so
-    /// that the outdated node can learn that its shares have expired.
+    /// Whether the stream may be opened to a node whose key shares are older or newer than this node's. Such a connection only serves to
+    /// let the outdated node learn that its shares have expired.
     pub(crate) uses_recovery_link: bool,
     pub(crate) reply: oneshot::Sender<Result<(StreamProtocol, Stream), OpenError>>,
 }
@@ -98,8 +98,8 @@ impl Control {
         Control { subprotocol: Some(Arc::new(Opener::new(name, peers, deadline))), ..self.clone() }
     }
 
-    /// Sets whether streams may also be opened on recovery links. These are connections to nodes with another generation of key shares,
-    /// kept so that the outdated node can learn that its shares have expired.
+    /// Sets whether streams may also be opened to nodes whose key shares are older or newer than this node's. Such a connection only serves
+    /// to let the node with the older shares learn that they have expired.
     pub(crate) fn with_recovery_links(self, has_recovery_links: bool) -> Control {
         Control { has_recovery_links, ..self }
     }
@@ -107,7 +107,8 @@ impl Control {
     /// Opens a stream to a connected peer, offering `protocols` in order.
     ///
     /// A single protocol is negotiated together with the first bytes written, without an extra round trip. A rejection then only shows up
-    /// when the stream is read. In a subprotocol, the peer has already accepted the stream when this returns.
+    /// when the stream is read. But if this handle belongs to a side channel (`Subprotocol`), the call waits until the peer has accepted
+    /// the stream.
     pub(crate) async fn open(
         &self,
         peer: PeerId,
@@ -176,8 +177,8 @@ pub(crate) struct Behaviour {
     requests: mpsc::Receiver<(PeerId, OpenRequest)>,
     /// The connection on which streams to each peer are opened.
     chosen: BTreeMap<PeerId, ConnectionId>,
-    /// The connection on which recovery protocol streams to each peer are opened. It leads to a node that has the peer's identity, but runs
-    /// another generation of key shares.
+    /// For each peer, the connection to a node that has the peer's ID, but key shares that are older or newer than this node's. Its streams
+    /// only serve to let the outdated node learn that its shares have expired.
     recovery_links: BTreeMap<PeerId, ConnectionId>,
     pub(crate) traffic: Traffic,
 }
@@ -241,7 +242,8 @@ impl Behaviour {
         };
     }
 
-    /// Sets the connection for recovery streams to the peer's node with different key shares. `None` clears it.
+    /// Sets the connection to use for the recovery protocol, if the peer's key shares are older or newer than this node's. `None` clears
+    /// the choice.
     pub(crate) fn choose_recovery_link(&mut self, peer: PeerId, connection: Option<ConnectionId>) {
         match connection {
             Some(connection) => self.recovery_links.insert(peer, connection),

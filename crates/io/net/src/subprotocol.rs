@@ -1,5 +1,7 @@
-//! Subprotocols let additional hosts, such as a ceremony's, share the connections of a running host, their *carrier*
-//! (docs/protocol/lanes.md).
+//! Subprotocols: named side channels on a running host's libp2p connections (docs/protocol/lanes.md).
+//!
+//! They let a second host, such as that of a key ceremony, reuse those connections. The host that owns the connections is called the
+//! *carrier*.
 
 use std::collections::BTreeMap;
 
@@ -27,9 +29,8 @@ const MAX_NAME: usize = 80;
 pub struct Subprotocol {
     /// The name, which must be identical on all peers: 1 to 80 characters from `a-z`, `0-9`, `/` and `-`.
     pub name: String,
-    /// The already running host whose identity key and connections this subprotocol borrows. If set, `listen`, `external`, `relays` and
-    /// `refused` are ignored in the borrowing host's `HostConfig`. If `None`, that host opens its own connections, as a joining operator's
-    /// host does.
+    /// The running host whose identity key and connections to reuse. If set, the new host ignores `listen`, `external`, `relays` and
+    /// `refused` in its `HostConfig`. If `None`, the new host opens its own connections, as it does for a joining operator.
     pub carrier: Option<Carrier>,
 }
 
@@ -44,7 +45,8 @@ impl Subprotocol {
     }
 }
 
-/// A handle to a running host's connections, on which other hosts can open subprotocols. It does not keep that host running.
+/// A handle that lets another host, such as a key ceremony's, open a side channel on a running host's connections. The handle does not keep
+/// the running host alive.
 #[derive(Clone)]
 pub struct Carrier {
     pub(crate) id: PeerId,
@@ -52,7 +54,7 @@ pub struct Carrier {
     pub(crate) listening: Vec<Multiaddr>,
     pub(crate) control: Control,
     pub(crate) requests: mpsc::Sender<Request>,
-    /// Whether subprotocols opened through this handle also reach peers that run another generation of key shares. See
+    /// Whether side channels opened through this handle also reach peers whose key shares are older or newer than this node's. See
     /// [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
 }
@@ -73,7 +75,8 @@ pub(crate) struct Opening {
     pub(crate) protocols: Vec<StreamProtocol>,
     /// The other peers, each with its index in the subprotocol and its addresses.
     pub(crate) peers: BTreeMap<PeerId, (PeerIndex, Vec<Multiaddr>)>,
-    /// Whether this subprotocol also reaches peers that run another generation of key shares. See [`Carrier::with_recovery_links`].
+    /// Whether this side channel also reaches peers whose key shares are older or newer than this node's. See
+    /// [`Carrier::with_recovery_links`].
     pub(crate) has_recovery_links: bool,
     /// Publishes which of this subprotocol's peers are connected. The key is the peer's index in the subprotocol. The value is a session
     /// number, which changes when the peer reconnects.
@@ -88,13 +91,14 @@ impl Carrier {
         self.listening.clone()
     }
 
-    /// Returns a carrier whose subprotocols also treat peers with different key shares as connected (docs/protocol/recovery.md).
+    /// Returns a handle whose side channels also reach peers with older or newer key shares than this node's. Such peers normally count as
+    /// disconnected (docs/protocol/recovery.md).
     pub fn with_recovery_links(self) -> Carrier {
         Carrier { has_recovery_links: true, ..self }
     }
 
-    /// Admits this peer ID as a visitor: a node that may connect briefly to send queries. The visitor may use a subprotocol (side channel)
-    /// only if the subprotocol is opened after this call and lists the visitor as a peer.
+    /// Lets this peer ID connect briefly to send queries, as a *visitor*. Call this before opening the side channel for those queries, and
+    /// list the visitor among that channel's peers. The visitor cannot use any other side channel.
     pub fn admit_visitor(&self, id: PeerId) {
         self.visitors.add(id, tokio::time::Instant::now());
     }

@@ -1,8 +1,7 @@
-//! Visitors: nodes that may connect briefly to send queries in a subprotocol, which is a side channel on this node's connections
-//! (docs/protocol/recovery.md).
+//! Tracks *visitors*: peers that may connect briefly to send queries over a side channel (docs/protocol/recovery.md).
 //!
-//! A visitor uses a different peer ID from its operator's node. So it is never mistaken for that node, which may be running at the same
-//! time. Unlike a guest (another kind of outside peer in a subprotocol), a visitor is never dialled, and cannot use this node as a relay.
+//! A visitor has its own peer ID, so it is never mistaken for the same operator's node, which may be running too. Unlike other peers from
+//! outside the cluster, a visitor is never dialled, and cannot use this node as a relay.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,10 +14,12 @@ use tokio::time::Instant;
 
 use crate::rate_limit::RateLimiter;
 
-/// Maximum lifetime of a visitor's connection. It is long enough to transfer a lock with 10,000 validators.
+/// Maximum lifetime of a connection from a visitor, a peer that only connects to send queries. It is long enough to transfer a cluster lock
+/// with 10,000 validators.
 const LONGEST_VISIT: Duration = Duration::from_secs(300);
 
-/// Maximum connections per visitor, which dials directly and through a relay at the same time.
+/// Maximum connections per visitor, a peer that only connects to send queries. A visitor dials directly and through a relay at the same
+/// time.
 const CONNECTIONS: usize = 2;
 
 /// How many new connections per second one visitor (a node that connects briefly to send queries) may open. `BURST` is how many it may open
@@ -26,14 +27,14 @@ const CONNECTIONS: usize = 2;
 const PER_SECOND: u32 = 1;
 const BURST: u32 = 8;
 
-/// The peer IDs that may connect to a host as visitors, with their rate limits and connections. Clones share the state.
+/// The peer IDs that may connect to a host briefly to send queries, with their rate limits and connections. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct Visitors(Arc<Mutex<BTreeMap<PeerId, Visitor>>>);
 
 struct Visitor {
     rate: RateLimiter,
     refused_until: Instant,
-    /// The visitor's latest connections, each with its expiry time. Some may already be closed.
+    /// The peer's latest connections, each with its expiry time. Some may already be closed.
     connections: Vec<(ConnectionId, Instant)>,
 }
 
@@ -77,7 +78,7 @@ impl Visitors {
         self.0.lock().values().filter_map(|visitor| Some(visitor.connections.first()?.1)).min()
     }
 
-    /// Removes and returns the expired visitor connections.
+    /// Removes and returns the connections that have reached their maximum lifetime.
     pub(crate) fn take_ended(&self, now: Instant) -> Vec<ConnectionId> {
         let mut all = self.0.lock();
         let ended =

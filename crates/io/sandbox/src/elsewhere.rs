@@ -28,13 +28,13 @@ pub fn enter(_broker: OwnedFd, _readable: &[PathBuf]) -> io::Result<()> {
     Err(Unsupported.into())
 }
 
-/// How often the parent has to call [`send_pulse`].
+/// How often the parent of a sandboxed process has to call [`send_pulse`]. Without this heartbeat, the sandboxed process suspends itself.
 pub const PULSE: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Does nothing, because this system has no confined processes.
 pub fn send_pulse(_child: u32) {}
 
-/// Always fails, because this system does not support sandboxing. Elsewhere, this starts a thread that suspends the sandboxed process
+/// Always fails, because this system does not support sandboxing. On Linux, this starts a thread that suspends the sandboxed process
 /// whenever its parent stops sending a regular `SIGCONT` (the pulse).
 pub fn start_pulse_watchdog() -> io::Result<()> {
     Err(Unsupported.into())

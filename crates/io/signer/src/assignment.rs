@@ -20,7 +20,7 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// Creates an assignment for the signers with these names, with no validators yet.
+    /// Creates an empty map from validators to the signers that hold their key shares. `names` lists the signers in order of preference.
     pub fn new(names: Vec<String>) -> Assignment {
         Assignment { names, holders: RwLock::default(), last: RwLock::default() }
     }

@@ -34,7 +34,8 @@ pub struct KeyTable {
     own: Mutex<BTreeSet<TrustedSignature>>,
 }
 
-/// A signature that needs no verification: the validator, the share index, the signing root, and the share's signature over that root.
+/// A signature that needs no verification, because this process has just created it with a checked key share. The fields are the validator,
+/// the share index, the signing root and the signature.
 pub type TrustedSignature = (GroupKey, ShareIndex, Root, SignatureBytes);
 
 /// One validator's public keys, which may be decoded lazily.
@@ -121,8 +122,8 @@ impl KeyTable {
         }
     }
 
-    /// Marks a signature that this node has just created with `share` as trusted, so that it skips verification once (see
-    /// [`trust`](KeyTable::trust)). Also caches the signature, so that the table need not decode it or hash its message again.
+    /// Records a signature that this node has just created with `share`, so that its next verification is skipped (see
+    /// [`trust`](KeyTable::trust)). Also caches the decoded signature and its hashed message, so that neither is computed again.
     pub fn take_own(
         &self,
         OwnSignature { key, bytes, signature, message }: OwnSignature,
@@ -177,7 +178,7 @@ impl KeyTable {
         items.iter().zip(&claims).map(is_good).collect()
     }
 
-    /// Returns the claim to verify for an item, or `None` if its key is unknown.
+    /// Returns the public key, signing root and signature needed to verify `item`, or `None` if the public key is unknown.
     fn claim<'a>(&'a self, item: &'a Verify) -> Option<Claim<'a>> {
         let keys = self.keys(&item.key)?;
         let key = match item.share {

@@ -26,7 +26,7 @@ pub struct ShareSources {
     pub keystores: Option<PathBuf>,
     /// The passphrase for keystores that have no password of their own.
     pub passphrase: Option<Passphrase>,
-    /// The path of the node's key cache.
+    /// The path of a file that caches the keystores' decryption keys, which speeds up opening them.
     pub key_cache: Option<PathBuf>,
     /// The node's remote signers, in order of preference.
     pub remote_signers: Vec<RemoteSignerConfig>,
@@ -106,7 +106,8 @@ impl ShareSigner {
         self.index
     }
 
-    /// Returns warnings about keystores or remote signers that were unusable but not needed.
+    /// Returns warnings about keystores or remote signers that could not be used. These are not errors, because signing does not depend on
+    /// them.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }

@@ -67,7 +67,7 @@ impl Signers {
         Arc::clone(&self.assignment)
     }
 
-    /// Signs the order, and yields each message's result as soon as it is ready.
+    /// Signs all messages in `order`, and yields each message's result as soon as it is ready.
     fn sign_each(&self, order: SigningOrder) -> impl Stream<Item = NumberedSignature> + Send + '_ {
         let assigned = self.assignment.holders.read();
         let mut parts = Vec::new();
@@ -78,8 +78,10 @@ impl Signers {
         stream::select_all(parts)
     }
 
-    /// Signs the messages in `part`. `holders` lists the signers that hold the key shares for all of these messages. If the first signer is
-    /// the node's own keystores, it signs them in one batch. Any remaining messages are requested one by one, with retries.
+    /// Signs the messages in `part`. `holders` lists the signers that have the key shares for all of them, in order of preference.
+    ///
+    /// If the preferred signer is the local keystores, the messages are first signed in one batch. Messages that still need a signature are
+    /// then requested one by one, with retries.
     async fn sign_part(&self, holders: Vec<usize>, part: SigningOrder) -> BoxStream<'_, NumberedSignature> {
         let Some(first) = holders.first().map(|position| &self.signers[*position].signer) else {
             return stream::iter(no_share_errors(&part).into_iter().enumerate()).boxed();

@@ -144,7 +144,8 @@ fn write_command(name: &str, command: &Command, page: &mut String) {
     }
 }
 
-/// Returns the flags that the clap struct at `SHARED[index]` declares itself. Flags of the structs nested in it are left out.
+/// Returns the flags of one shared flag group, selected by its `index` in the `SHARED` table. Leaves out the flags of groups that are
+/// nested in it.
 fn members(index: usize) -> Vec<Arg> {
     let flags = |(_, _, augment): &(&str, &str, fn(Command) -> Command)| {
         augment(Command::new("none")).get_arguments().cloned().collect::<Vec<_>>()

@@ -3,18 +3,19 @@
 
 use clap::{ArgGroup, Command};
 
-/// The clap group of flags whose value 0 or `false` turns a protection off.
+/// The clap group for flags that disable a safety feature when set to 0 or `false`.
 pub(super) const OFF_AT_0: &str = "protection-off-at-0";
 
-/// The clap group of flags whose value 1 or `true` turns a protection off.
+/// The clap group for flags that disable a safety feature when set to 1 or `true`.
 pub(super) const OFF_AT_1: &str = "protection-off-at-1";
 
-/// Returns the clap groups for protection flags. They only label their flags, so any combination is valid.
+/// Returns the clap groups that mark flags which can disable a safety feature. The groups are only markers, and do not make their flags
+/// mutually exclusive.
 pub(super) fn groups() -> [ArgGroup; 2] {
     [OFF_AT_0, OFF_AT_1].map(|name| ArgGroup::new(name).multiple(true))
 }
 
-/// The protection flags of a command, each with the value that turns the protection off.
+/// Returns the flags of `command` that can disable a safety feature, each with the value that disables it.
 pub(crate) fn of(mut command: Command) -> Vec<(String, u64)> {
     // clap fills the groups only when it builds the command.
     command.build();

@@ -34,7 +34,8 @@ fn at_slot<T: std::str::FromStr>(text: &str) -> Option<(T, u64)> {
     Some((subject.parse().ok()?, slot.parse().ok()?))
 }
 
-/// Parses `off`, `recent` or `all`, which sets how many requests a node makes that no duty needs.
+/// Parses `off`, `recent` or `all`. The value selects which optional beacon node requests the node makes, such as those for earnings. No
+/// duty needs these requests.
 pub(crate) fn optional_requests(text: &str) -> Result<node::OptionalRequests, String> {
     match text.trim().to_lowercase().as_str() {
         "off" => Ok(node::OptionalRequests::Off),

@@ -22,8 +22,9 @@ use crate::environment::runtime;
 use crate::errors::Help;
 use crate::signals::StopSignals;
 
-/// Takes part in a ceremony until it is over, and shows its progress. Then imports the keystores into the validator
-/// client, if one is given. `complete_directory` gets the new lock before the import, so that a failed import cannot skip it.
+/// Takes part in a ceremony until it is over, and shows its progress. Then calls `complete_directory` with the new lock. Finally imports
+/// the keystores into the validator client, if one is given. The import comes last, so that its failure cannot leave the directory
+/// incomplete.
 pub(crate) fn take_part(
     options: Options,
     keymanager: &KeymanagerFlags,
@@ -230,7 +231,8 @@ pub(super) fn passphrase_flag(file: Option<&Path>) -> String {
     file.map(|file| format!(" --validator-keys-password-file {}", file.display())).unwrap_or_default()
 }
 
-/// Returns a hint on when to omit `--validator-keys-dir` from the [`node_flags`].
+/// Returns a note to print after the suggested [`node_flags`]: omit `--validator-keys-dir` if another program does the signing. The note is
+/// empty if a keymanager address is given.
 pub(super) fn signing_hint(keymanager: &KeymanagerFlags) -> &'static str {
     match keymanager.keymanager_address {
         Some(_) => "",

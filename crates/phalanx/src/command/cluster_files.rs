@@ -60,7 +60,8 @@ fn source(named: Option<&Secret<String>>, node: &NodeFiles) -> String {
     named.map_or_else(|| node.lock_file.display().to_string(), |source| source.0.clone())
 }
 
-/// Returns the path of the fee recipient overrides file that belongs to the given lock, or else to the node's lock.
+/// Returns the path of the fee recipient overrides file next to the lock file `named`. If `named` is `None`, returns the node's own
+/// overrides file.
 fn overrides_file(named: Option<&Secret<String>>, node: &NodeFiles) -> PathBuf {
     named.map_or_else(|| node.overrides(), |source| store::fees::beside(source.0.as_ref()))
 }

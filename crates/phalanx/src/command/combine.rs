@@ -169,7 +169,7 @@ fn history_file(history: &slashing::Interchange) -> Artefact {
     Artefact { path: names::SIGNING_HISTORY.to_owned(), mode: 0o444, bytes }
 }
 
-/// Prints where the whole keys are, and what is known about their signing history.
+/// Prints where the reconstructed validator private keys were written, and what is known about their signing history.
 fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -> anyhow::Result<()> {
     let file = names::SIGNING_HISTORY;
     let history = match (&past_signing.history, past_signing.replaced_after) {

@@ -70,7 +70,7 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-/// Does a trial startup. Returns the reason for each keystore that the node would drop.
+/// Does a dry run of the node's startup. Returns an error message for each keystore that the node needs but would have to skip.
 fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> {
     arguments.log.log_output_path.as_deref().map(logging::try_file).transpose()?;
     let config = config(arguments, start_log(&Log { log_output_path: None, ..arguments.log.clone() })?)?;

@@ -24,6 +24,6 @@ struct PartialDeposits {
     share_index: u8,
     /// The fork version that identifies the network.
     fork_version: Version,
-    /// The deposits, signed with the share.
+    /// The deposits, each signed with the key share that `share_index` identifies.
     deposits: Vec<DepositData>,
 }

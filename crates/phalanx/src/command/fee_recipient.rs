@@ -61,9 +61,9 @@ struct PartialRegistrations {
     fork_version: Version,
     /// The registrations, signed with the share.
     registrations: Vec<SignedValidatorRegistration>,
-    /// Set when only the gas limit changes. For each validator, the timestamp of the registration from which the initiating operator copied
-    /// the fee recipient. An operator who has a later registration can then detect that this change would restore an outdated fee
-    /// recipient.
+    /// Set when only the gas limit changes. Such a change copies each validator's fee recipient from an existing registration, and this map
+    /// holds that registration's timestamp. An operator with a newer registration can then detect that the copied fee recipient is
+    /// outdated.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }

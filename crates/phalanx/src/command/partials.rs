@@ -52,7 +52,7 @@ pub(super) fn bytes(path: &Path, max_bytes: usize) -> anyhow::Result<Vec<u8>> {
     Ok(store::cluster_files::read("the file", path, "Check the path", max_bytes)?)
 }
 
-/// Reads and parses all documents of this format in a file.
+/// Reads the file at `path`, and parses all documents in it as `format`.
 pub(super) fn read<T: DeserializeOwned>(
     path: &Path,
     format: Format,

@@ -1,4 +1,5 @@
-//! `phalanx rehearsal`: a cluster to practise with, or only its chain and a wallet for that chain.
+//! `phalanx rehearsal`: runs a simulated cluster to practise with. It can also run just the simulated chain, and act as a wallet on that
+//! chain.
 
 mod keyboard;
 mod line;

@@ -370,8 +370,10 @@ fn sums(name: &str, totals: &Totals) -> Vec<String> {
         .collect()
 }
 
-/// Formats a table under the `|`-separated `heads`, with the first `left` columns left-aligned. If `whole_in` is set, long lists are
-/// truncated, with a pointer to the CSV table of that name, or to the JSON if the name is empty.
+/// Formats a table under the `|`-separated `heads`, with the first `left` columns left-aligned.
+///
+/// If `whole_in` is set, only the first `ROWS` rows are shown, followed by a hint on how to see the rest. The hint is `--csv` with that
+/// table name, or `--json` if the name is empty.
 fn table(heads: &str, left: usize, mut rows: Vec<Vec<String>>, whole_in: Option<&str>) -> Vec<String> {
     if rows.is_empty() {
         return Vec::new();

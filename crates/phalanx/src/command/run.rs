@@ -24,8 +24,8 @@ use crate::settings::Settings;
 use crate::signals::{self, StopSignals};
 use crate::{passphrase, terminal};
 
-/// The environment variable that passes a restarted process the hash of the lock whose wallets are already verified. The execution node may
-/// be offline during the restart.
+/// The environment variable that lets a restarted process skip verifying the operators' wallet signatures. It holds the hash of the cluster
+/// lock that was already verified. Verification may need the execution node, which may be offline during the restart.
 const VERIFIED_LOCK: &str = "PHALANX_JUDGED_LOCK";
 
 /// The environment variable that makes a process ignore `--trust-ledger` when it restarts after a clock jump. That flag only vouched for
@@ -74,7 +74,8 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
     ended.map(|()| ExitCode::SUCCESS)
 }
 
-/// Runs the node in the process that [`run`] has started for it. Nothing here touches the network before the process is confined.
+/// The entry point of the sandboxed child process that [`run`] spawns. Enters the sandbox before any network access, and then runs the
+/// node.
 pub(crate) fn confined() -> anyhow::Result<()> {
     let (child, greeting): (_, Greeting) =
         node::Child::begin().context("this command is for internal use by a running node")?;
@@ -153,8 +154,10 @@ fn replace_process(
     anyhow::Error::new(command.exec()).context("failed to restart Phalanx; start it again manually")
 }
 
-/// Verifies the wallet signatures on the cluster definition in the lock, and returns the lock's hash. Returns `None` with `--no-verify`, or
-/// if neither an execution node nor a custom network is given. In the latter case, the node verifies the signatures itself when it starts.
+/// Verifies the wallet signatures on the cluster definition in the lock, and returns the lock's hash.
+///
+/// Returns `None` with `--no-verify`. Also returns `None` if neither an execution node nor a custom network is given, and then leaves the
+/// verification to the node's startup.
 pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth::Root>> {
     let wallets = &arguments.wallets;
     let has_means = wallets.execution_client_rpc_endpoint.is_some() || wallets.testnet.network().is_some();

@@ -27,8 +27,8 @@ use crate::arguments::{NodeFiles, SlashingExport, SlashingImport, SlashingInit, 
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Declares that validators have never signed. The first start creates the ledger, because the node then knows the
-/// network.
+/// Declares that the validators have never signed. This only writes the declaration. The slashing protection database is created at the
+/// node's first start, once the network is known.
 pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     let data = arguments.node.data();
     if arguments.after_charon {
@@ -68,7 +68,8 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Marks the data directory as previously run by Charon, so that the new ledger starts after anything that Charon has signed.
+/// Marks the data directory as previously run by Charon. The new slashing protection database will then refuse all slots and epochs in
+/// which Charon may have signed.
 fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
     let lock = file.lock()?;
     if let Some(trace) = ledger_setup::trace_of_phalanx(&file.data())? {
@@ -178,8 +179,8 @@ fn known_spec(lock: &Lock, data: &DataDirectory) -> anyhow::Result<Option<eth::S
     Ok(ChainFile::of(data).known(lock.definition.fork_version)?.map(|KnownChain { spec, .. }| spec))
 }
 
-/// How many epochs into the future an imported history may reach. The history of new key shares starts some epochs ahead, at their
-/// handover.
+/// How many epochs into the future an imported history may reach. After a resharing, the history of the new key shares starts at the future
+/// epoch in which they take over.
 const EPOCHS_AHEAD: u64 = 64;
 
 /// Rejects a history that lies far in the future, if the chain's time is known. An import cannot be undone.

@@ -34,7 +34,8 @@ impl Settings {
         });
     }
 
-    /// Returns true if the setting `name` depends on beacon nodes in `source` that a higher-priority source has overridden.
+    /// Returns true if the setting `name` in `source` was meant for other beacon nodes than those in use. That happens when `source` lists
+    /// its own beacon nodes, but a higher-priority source overrides that list.
     pub(super) fn is_for_other_beacon_nodes(&self, name: &str, source: &[Setting]) -> bool {
         let own = |name: &str| {
             let is_it = |setting: &&Setting| self.flag(&setting.name).and_then(Arg::get_long) == Some(name);

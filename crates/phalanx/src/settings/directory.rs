@@ -15,7 +15,7 @@ use crate::arguments::P2P_PORT;
 /// The default data directory, relative to the working directory. It has the same name as Charon's.
 const DEFAULT: &str = ".charon";
 
-/// The node's data directory, and how the operator's settings selected it before any defaults were filled in.
+/// The node's data directory, and which settings the operator gave to select it. Defaults do not count as given.
 struct Directory {
     path: PathBuf,
     /// The `data-dir` that was given, if any. It may differ from the directory that contains the lock.
@@ -39,8 +39,8 @@ impl Directory {
         self.named.iter().chain(&self.legacy)
     }
 
-    /// Returns true if the directory looks like Charon's: `data-dir` was not given, and it has a cluster lock but no `phalanx.toml` from
-    /// `phalanx up`.
+    /// Returns true if the directory looks like Charon's. That means that `data-dir` was not given, and that the directory has a cluster
+    /// lock but no `phalanx.toml` from `phalanx up`.
     fn is_of_charon(&self) -> bool {
         let has = |name| self.path.join(name).exists();
         self.named.is_none() && has(names::LOCK) && !has(names::CONFIGURATION)
@@ -117,9 +117,9 @@ impl Settings {
 
     /// Returns the default for `validator-keys-dir`, if any.
     ///
-    /// `phalanx run` normally has no default, because a separate validator client signs with the keystores. It only gets one if the
-    /// operator selected a data directory that `phalanx up` created. Even then, if `repeats_last_start` is set, the value saved in
-    /// `last-start.toml` applies instead.
+    /// `phalanx run` normally has no default, because a separate validator client signs with the keystores. The exception is a data
+    /// directory that `phalanx up` created and the operator selected. That exception does not apply if `repeats_last_start` is set, because
+    /// the value in `last-start.toml` is then used.
     fn default_keystores(&self, directory: &Directory, repeats_last_start: bool) -> Option<PathBuf> {
         if !self.describes_node() {
             return Some(

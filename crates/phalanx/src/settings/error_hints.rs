@@ -20,8 +20,8 @@ struct Place {
     lock: PathBuf,
     ledger: PathBuf,
     has_node: bool,
-    /// True if there is no sign that `directory` ever held a node. Only then is a missing file reported as a missing node. A node that has
-    /// only lost its lock should get the error about the missing file.
+    /// True if there is no sign that `directory` ever held a node. An error about a missing file is then reported as "no node here". A node
+    /// that has only lost its lock keeps the original error.
     is_vacant: bool,
 }
 
@@ -53,8 +53,8 @@ impl Place {
 }
 
 impl Settings {
-    /// Improves `error` based on the state of the data directory. Depending on that state, it adds help text or returns a clearer error,
-    /// such as that the directory contains no node.
+    /// Makes `error` more helpful by checking whether the data directory contains a node. For example, a missing cluster lock in a
+    /// directory that never held a node is reported as a missing node. Other errors may get extra help text.
     pub(crate) fn with_help(&self, mut error: Explanation) -> Explanation {
         let Some(place) = self.place() else { return error };
         // The cause may be a flag that the operator has not typed this time.
@@ -108,7 +108,8 @@ impl Settings {
         Some(error.help("To set up a node, pass its beacon node with --beacon-node").help(RESTORE))
     }
 
-    /// Returns true if the error is about a missing beacon node flag. clap reports a missing flag only as it appears in the usage text.
+    /// Returns true if the error is about a missing beacon node flag. Compares against the flag's usage string, with its `<URL>`
+    /// placeholder, because clap's error does not contain the flag's ID.
     fn lacks_beacon_node(&self, usage: &clap::Error) -> bool {
         let Some(ContextValue::Strings(missing)) = usage.get(ContextKind::InvalidArg) else { return false };
         usage.kind() == clap::error::ErrorKind::MissingRequiredArgument

@@ -27,7 +27,8 @@ enum Outcome {
     Refused(&'static str),
 }
 
-/// Sample inputs and their expected outcomes. The first must be a plain, valid value. `KEY` stands for the hex digits of a public key.
+/// Sample values for one kind of flag, with their expected outcomes. The first must be a plain, valid value. `KEY` stands for the hex
+/// digits of a public key.
 type Table = &'static [(&'static str, Outcome)];
 
 const SERVICE: Table = &[

@@ -1,8 +1,11 @@
-//! Saves and reuses the settings that the node last started with (`last-start.toml`). Other commands use them to find the node.
+//! Saves the settings that the node last started with in `last-start.toml`. Other commands use them to find the node.
 //!
-//! If no beacon node is set by a flag, environment variable or config file, a start reuses the saved settings, except for values that
-//! disable a protection. If a beacon node is set, the new settings are treated as complete: `up` reuses only the alert flags, and `run`
-//! reuses nothing. Every saved setting that is dropped produces a warning.
+//! Whether the next start reuses them depends on whether a flag, environment variable or config file sets a beacon node:
+//!
+//! - If none is set, all saved settings are reused, except values that disable a protection.
+//! - If one is set, `up` reuses only the alert flags, and `run` reuses nothing.
+//!
+//! Every saved setting that is dropped produces a warning.
 
 pub(super) mod migrated_lines;
 mod migration;
@@ -27,8 +30,8 @@ use crate::arguments::protections;
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
 
-/// The flags that `up` reuses from `last-start.toml` even if the new start sets a beacon node, which normally discards the saved settings.
-/// They are kept because nobody notices when alerts stop.
+/// The alert flags, which `up` always reuses from `last-start.toml`, because nobody notices when alerts stop. The other saved settings are
+/// discarded if the new start sets a beacon node.
 const CARRIED_OVER: [&str; 2] = ["notify", "heartbeat"];
 
 /// Flags whose default is a file in the node's directory.
@@ -36,8 +39,10 @@ const BESIDE_LOCK: [(&str, &str); 2] =
     [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
-    /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse. Returns
-    /// true if the command reuses the saved settings as a whole. It does so unless it starts the node and a beacon node is set.
+    /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse.
+    ///
+    /// Returns true if the saved settings are reused by default. Returns false if there are none, or if the command starts the node with a
+    /// beacon node set.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
         let last = match LastStart::read(directory, &mut self.warnings) {
             Ok(Some(last)) => last,
@@ -75,8 +80,8 @@ impl Settings {
         Ok(repeats)
     }
 
-    /// Returns true if this setting from `last-start.toml` should be reused. Only called for a command that reuses the saved settings as a
-    /// whole.
+    /// Returns true if this setting from `last-start.toml` should be reused. Only called when the command reuses saved settings by default,
+    /// so this function lists the exceptions.
     fn reuses(&self, name: &str, value: &str, directory: &Path) -> bool {
         let last = &self.last_start;
 
@@ -148,8 +153,8 @@ impl Settings {
         self.warnings.extend(warnings);
     }
 
-    /// Returns true if a value from `last-start.toml` is no longer in effect, and the operator did not change it deliberately. Changing the
-    /// flag, environment variable or config file that the value came from counts as deliberate.
+    /// Returns true if a value from `last-start.toml` was lost by accident, meaning that it is not in effect although the operator did not
+    /// change it. Editing the flag, environment variable or config file that supplied the value counts as changing it.
     fn is_dropped(&self, name: &str, value: &str, directory: &Path) -> bool {
         let Some(flag) = self.flag(name) else { return false };
         let is_replaced = self.given(name).is_some_and(|setting| {
@@ -178,8 +183,10 @@ impl Settings {
         now == value || (flag.is_require_equals_set() && switch(now.as_ref()) == switch(value.as_ref()))
     }
 
-    /// Returns true if the start probably failed on `file` because of a typo: a path setting has changed since the last start, and the path
-    /// does not exist. If the setting is unchanged, or the node's own files are missing too, a disk may simply not be mounted yet.
+    /// Returns true if a typo is the likely reason why startup could not access `file`. That is assumed if a path setting has changed since
+    /// the last start, and the new path does not exist.
+    ///
+    /// Returns false if the setting is unchanged or the node's own files are missing too, because a disk may simply not be mounted yet.
     pub(crate) fn is_mistyped_path(&self, file: &Path) -> bool {
         let Some(directory) = self.path("data-dir") else { return false };
         if !self.follows(Rule::StartsNode) {

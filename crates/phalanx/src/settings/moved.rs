@@ -20,7 +20,8 @@ const DEFAULTS: [&str; 4] = ["data-dir", "config-file", "slashing-ledger-file", 
 /// Flags that a restore drops, because they would skip a safety check on the restored node.
 const SHORTCUTS: [&str; 2] = ["trust-ledger", "doppelganger-epochs"];
 
-/// Rewrites the config files in the backup for the new directory. Returns a warning for each setting that is dropped.
+/// Rewrites the config files in `backup` for the directory that the node is being restored into. Returns a warning for each setting that is
+/// dropped.
 pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     let mut warnings = Vec::new();
     for name in [names::CONFIGURATION, names::LAST_START] {
@@ -47,10 +48,10 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     warnings
 }
 
-/// Moves the machine-specific addresses that the upgrade from 0.7.0 wrote into `phalanx.toml` back into `last-start.toml`. Returns the
-/// flags that could not be moved.
+/// Undoes the migration from 0.7.0 for machine-specific addresses, by moving them from `phalanx.toml` back into `last-start.toml`. Returns
+/// the flags that could not be moved.
 ///
-/// As in 0.7.0, a plain `up` then reuses the addresses. An `up` that sets a beacon node does not, because the node may have moved to
+/// As in 0.7.0, `phalanx up` then reuses the addresses only if no beacon node is set. Setting one suggests that the node may have moved to
 /// another machine.
 pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {
     let Some(own) = own else { return Vec::new() };

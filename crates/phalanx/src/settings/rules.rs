@@ -4,11 +4,11 @@ use super::Settings;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// The command starts the node, or checks its startup settings. If no beacon node is set, the command reuses the settings in
-    /// `last-start.toml`. If a beacon node is set, the command drops the saved settings and warns about them.
+    /// Marks a command that starts the node, or checks its startup settings. Such a command reuses the settings in `last-start.toml` only
+    /// if no beacon node is set. Otherwise it drops them with a warning.
     StartsNode,
-    /// Keystore settings in Charon's environment variables and config files are ignored. Docker Compose files define these settings for
-    /// other commands. Applying them here would make the node sign alongside its validator client.
+    /// Marks a command that ignores keystore settings in Charon's environment variables and config files. Docker Compose files set those
+    /// for other commands. If `phalanx run` used them, the node would sign alongside its validator client.
     TakesNoKeystoresFromCharon,
     /// For flags that an earlier release ignored, an invalid value is only a warning.
     ExcusesOnceIgnoredFlags,
@@ -17,26 +17,27 @@ pub(super) enum Rule {
     /// `--data-dir` overrides a `lock-file` or `private-key-file` setting whose value is the default path, even if that value was set
     /// explicitly.
     DropsDefaultPaths,
-    /// The command always uses `data-dir`, even if it comes from an environment variable or a config file. Other commands ignore such a
-    /// value if the default data directory contains a node.
+    /// The command always uses `data-dir`, wherever it is set. Other commands prefer a node in the default data directory over a `data-dir`
+    /// from an environment variable or a config file.
     AlwaysTakesDataDir,
     /// The directory given with `--data-dir` must exist. The command can run without a cluster lock, so with a wrong path it would not
     /// fail, and could report on a different node.
     NeedsNamedDirectory,
     /// The command fails if `data-dir` from a variable or a file points to one node while the default directory contains another.
     RefusesTwoNodes,
-    /// A cluster file given as an argument may belong to any cluster and network, so the node's settings are not applied to it.
+    /// If the command is given a cluster file as an argument, it ignores the local node's settings. The file may belong to a different
+    /// cluster or network.
     TakesAnyClusterFile,
     /// The command sets up a node, so the data directory need not contain one yet. It also gets two defaults: the node listens on the
     /// standard P2P port, and signs with its own keystores.
     SetsUpNode,
-    /// The command assumes that the node is run with `phalanx up`, and uses the defaults of `up`. It does not do so if it reuses saved
-    /// settings, if the node's files are named explicitly, or if the directory is Charon's.
+    /// The command uses the same defaults as `phalanx up`, assuming that the node is run that way. The exceptions are when saved settings
+    /// are reused, when the node's files are named explicitly, and when the directory is Charon's.
     AssumesSetUp,
     /// If the node was last started by `phalanx up`, the command uses the same default settings as `up`.
     FollowsLastStart,
-    /// The command accepts and ignores the Charon flags in `IGNORED_BY_DKG`, which belong to Charon's `create dkg`. Commands that run a
-    /// node ignore a different list, which belongs to Charon's `run`.
+    /// The command accepts and ignores the flags of Charon's `create dkg` that are listed in `IGNORED_BY_DKG`. Without this rule, a command
+    /// that runs a node ignores flags of Charon's `run` instead.
     IgnoresCeremonyFlags,
 }
 

@@ -66,8 +66,8 @@ const IGNORED_BY_DKG: &[(&str, &str)] = &[
     ("execution-client-rpc-endpoint", "wallets sign later; see phalanx cluster sign"),
 ];
 
-/// Pairs of a node setting and the setting that it requires. The bid limits are not listed, because the peers or the cluster's builder list
-/// can enable bids.
+/// Pairs of a node setting and another setting without which it has no effect. The limits on builder bids are not listed as needing
+/// `builder-api`, because the peers or the cluster's builder list can also turn bids on.
 const NEEDS: [(&str, &str); 9] = [
     ("builder-urls", "builder-api"),
     ("validator-keys-password-file", "validator-keys-dir"),
@@ -202,7 +202,7 @@ impl Settings {
         self.warn_once(warning);
     }
 
-    /// Warns about a config file line that a higher-priority source overrides. Only `config check` does so, because for other commands
+    /// In `config check`, warns about a config file line that a higher-priority source overrides. Other commands do not warn, because
     /// overriding is the normal way to change one setting.
     pub(super) fn report_overridden(&mut self, setting: &Setting) {
         let is_default = self.package_defaults.contains(setting) || self.fleet_ports.contains(setting);

@@ -122,8 +122,11 @@ impl Settings {
         Ok(())
     }
 
-    /// Handles an empty value. Service files use empty flags to turn node features off. Most other empty flags are errors, because an unset
-    /// shell variable could select a dangerous default: an exit that is broadcast instead of saved, or a validator API that is open to all.
+    /// Leaves a setting with an empty value unset, or fails if that would be unsafe.
+    ///
+    /// Empty flags for node features are allowed, because service files use them to turn those features off. Most other empty flags are
+    /// errors. They may come from an unset shell variable, and the default could broadcast an exit instead of saving it, or open the
+    /// validator API to all.
     fn leave_unset(&mut self, setting: Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         if setting.origin == Origin::Flag {

@@ -1,4 +1,4 @@
-//! Extracts the reason why a child process exited from its output.
+//! Reads a child process's output to find out why the process exited.
 
 /// Returns the last message in the output, joined into one line. An error's `help:` lines follow its cause, so the last line alone is not
 /// enough.

@@ -50,7 +50,7 @@ pub struct Pace {
 
 impl Pace {
     /// Benchmarks the machine, which takes under a second, and picks a slot duration of at least `least_slot_ms` for a cluster of this
-    /// size. Assumes that the cluster needs `factor` times the usual time for its work.
+    /// size. `factor` multiplies the estimated work per slot.
     pub fn measure(nodes: u8, validators: u64, factor: u8, least_slot_ms: u64) -> Pace {
         let usual_ms = if cfg!(debug_assertions) { UNOPTIMISED_SLOT_MS } else { OPTIMISED_SLOT_MS };
         let work = relative_work(nodes, validators) * f64::from(factor);
@@ -73,7 +73,8 @@ impl Pace {
         best
     }
 
-    /// Scales `reference_ms`, the slot duration needed on the reference machine, to a machine with this signature rate.
+    /// Picks the slot duration for a machine that creates and verifies `rate` signatures per second. `reference_ms` is the duration needed
+    /// at `REFERENCE_RATE`, and is scaled accordingly.
     fn at_rate(rate: f64, reference_ms: f64, least_slot_ms: u64) -> Pace {
         let needed_ms = (reference_ms * REFERENCE_RATE / rate) as u64;
         let slot_ms = needed_ms.min(LONGEST_SLOT_MS).next_multiple_of(STEP_MS).max(least_slot_ms);

@@ -124,7 +124,8 @@ struct Run {
     _relay: Option<Relay>,
     /// The cluster's files. Declared after `nodes`, so that they are removed only after the nodes have stopped.
     files: Files,
-    /// The files of clusters that have been replaced. They are kept because the first one's directory contains those of later clusters.
+    /// The files of clusters that have been replaced. Dropping them would delete the first cluster's directory, which also contains the
+    /// directories of the later clusters.
     previous: Vec<Files>,
 }
 
@@ -316,9 +317,10 @@ impl Run {
         self.access.lines.as_ref().map(Lines::sent).unwrap_or_default()
     }
 
-    /// Measures how much an overloaded machine delayed a slot. If the devnet's main loop slept and woke up after `due_ns`, the whole
-    /// machine is slow. If `has_slept` is false, the lateness is not counted as overload, because a slow beacon node may have held up the
-    /// loop.
+    /// Measures how much an overloaded machine delayed a slot. `due_ns` is when the devnet's main loop should have woken up.
+    ///
+    /// A late wake-up counts as overload only if `has_slept` is true. If the loop never slept, a slow beacon node may have held it up
+    /// instead.
     fn measure_delay(
         &mut self,
         slot: Slot,

@@ -404,8 +404,8 @@ fn balance(validator: &Validator) -> u64 {
 /// The rewards for a perfect attestation in an epoch, by effective balance.
 struct Rates<'a> {
     listed: &'a BTreeMap<u64, AttestationReward>,
-    /// One effective balance and its ideal reward. Rewards are proportional to the effective balance, so this is scaled for balances that
-    /// are not in `listed`.
+    /// One effective balance and its ideal reward. It is scaled to get the reward for a balance that the `listed` map lacks, since rewards
+    /// are proportional to the effective balance.
     sample: Option<(u64, AttestationReward)>,
 }
 

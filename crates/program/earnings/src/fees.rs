@@ -1,7 +1,7 @@
 //! Checks on chain whether the cluster's blocks paid their fees to the fee recipient.
 //!
-//! Before Gloas, the nodes sign a builder's block without seeing whom it pays. From Gloas on they sign a bid, which may only promise its
-//! payment. So only this check can detect a leader or a builder that keeps the fees.
+//! The nodes cannot verify the payment when they sign. Before Gloas, they do not see whom a builder's block pays. From Gloas on, they sign
+//! a bid, whose payment may be no more than a promise. Only this later check can detect a leader or a builder that keeps the fees.
 
 use beacon::api::payment::{Bid, Payload};
 use cluster::builders::Builder;
@@ -14,7 +14,8 @@ use crate::received::{Bound, Execution, FeeEvidence, Received, UnknownReason};
 #[cfg(test)]
 mod tests;
 
-/// The minimum value (0.01 ETH) of this node's own candidate block for it to count as evidence that the chosen block paid too little.
+/// The minimum value (0.01 ETH) at which this node's own candidate block serves as a benchmark. A less valuable candidate is not taken as
+/// evidence that the cluster's block paid too little.
 const NOTABLE_GWEI: u64 = 10_000_000;
 
 /// The result of checking whether a block's fees reached the fee recipient.
@@ -54,7 +55,7 @@ pub struct Fee {
     pub evidence: FeeEvidence,
     /// What this node's own block for the slot would have paid, if it had one.
     pub own_block_gwei: Option<u64>,
-    /// The operator whose node chose the block, if this node saw that. Always `None` if the outcome is unknown.
+    /// The operator whose node chose the block as consensus leader, if known. Always `None` if the fee check was inconclusive.
     pub leader: Option<String>,
     /// Why the outcome is unknown.
     pub reason: Option<UnknownReason>,
@@ -64,7 +65,7 @@ pub struct Fee {
     pub bid_gwei: Option<u64>,
     /// The amount that the builder promised to pay inside the payload, in addition to `bid_gwei`.
     pub promised_gwei: Option<u64>,
-    /// The part of `promised_gwei` that the cluster trusted at the time of the check.
+    /// The part of `promised_gwei` that counts towards the bid, given the cluster's trust limit for this builder at the time of the check.
     pub trusted_gwei: Option<u64>,
     /// The amount that the payload paid towards `promised_gwei`, if known.
     pub promise_paid_gwei: Option<u64>,
@@ -75,7 +76,7 @@ pub struct Fee {
 pub enum BidPayload<'a> {
     /// The next block does not build on the payload.
     Dropped,
-    /// The next block builds on the payload, but this Phalanx node has not obtained the payload's contents.
+    /// The payload became part of the chain, because the next block builds on it. But this node could not fetch the payload's contents.
     Adopted,
     /// The next block builds on the payload, and the payload's contents are known. The second field holds the execution client's data about
     /// the payload, if a client is configured.

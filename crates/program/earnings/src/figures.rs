@@ -29,7 +29,7 @@ pub struct Summary {
     pub epochs: Vec<EpochEarnings>,
     /// The attestations of the last 24 hours.
     pub last_day: LastDay,
-    /// Whether recent attestations are earning enough of their possible rewards.
+    /// Whether recent attestations show a lasting loss of rewards, beyond the usual rate of losses.
     #[serde(skip)]
     pub earning: Earning,
     /// Each validator's totals for the last 30 days, sorted by index.
@@ -79,7 +79,7 @@ pub struct Report {
     pub losses: Vec<Loss>,
     /// Each operator's participation: current operators by position, then departed ones.
     pub operators: Vec<Participation>,
-    /// The runs of epochs with missing or incomplete data, oldest first.
+    /// The epoch ranges with missing or incomplete data, oldest first.
     pub gaps: Vec<Gap>,
 }
 
@@ -105,7 +105,8 @@ pub struct Totals {
     pub sync_gwei: i64,
     /// The part of `earned_gwei` for blocks.
     pub block_gwei: i64,
-    /// Execution rewards paid to the fee recipient, according to the chain or else this node's beacon node. Not included in `earned_gwei`.
+    /// Execution rewards paid to the fee recipient. The amount is verified on chain where possible, and otherwise is what this node's
+    /// beacon node reported. Not included in `earned_gwei`, which covers only consensus rewards.
     pub execution_reported_gwei: i64,
     /// Execution rewards for blocks whose value this node could only estimate. Not included in `earned_gwei`.
     pub execution_estimated_gwei: i64,
@@ -268,7 +269,8 @@ pub struct Proposal {
     pub consensus_gwei: Option<i64>,
     /// The amount that the payload pays the fee recipient, if this node knows or can estimate it.
     pub execution_gwei: Option<i64>,
-    /// Whether `execution_gwei` is only an estimate: either the value of this node's own block for the slot, or an upper bound.
+    /// Whether `execution_gwei` is only an estimate. An estimate is either what this node's own candidate block would have paid, or an
+    /// upper bound on the actual payment.
     pub is_execution_estimated: bool,
     /// Whether this node has verified `execution_gwei` on the chain.
     pub is_execution_verified: bool,
@@ -334,7 +336,7 @@ pub struct Participation {
     pub attestations: i64,
     /// The number of `attestations` for which this operator's partial signature arrived within an epoch of the slot.
     pub signed: i64,
-    /// The number of duties that lost rewards while this operator was missing.
+    /// The number of duties that lost rewards and that this operator did not take part in, as observed by this node.
     pub missing_in_losses: i64,
 }
 

@@ -31,8 +31,8 @@ pub(super) const KEPT_DAYS: u32 = 366;
 /// The number of epochs for which attestation inclusion is retained: one day on Gnosis Chain, which has the shortest epochs.
 pub(super) const INCLUSION_EPOCHS: u64 = 1_080;
 
-/// The row limit for each of these tables. The limits cover a bad year on a large network. On a small network a cluster proposes more
-/// often, and may reach them sooner.
+/// The names of the database tables that are pruned, each with its row limit. On a large network, the limits hold a year of history even
+/// with many missed duties. On a small network a cluster proposes more often, and may reach them sooner.
 const KEPT_ROWS: [(&str, i64); 6] = [
     ("losses", 600_000),
     ("proposals", 50_000),
@@ -117,7 +117,7 @@ pub struct HistoryFile {
 pub struct Progress {
     /// The first epoch that the history covers. `None` until a validator is active.
     pub first: Option<Epoch>,
-    /// The recent epochs that are stored, completely or in part.
+    /// The recent epochs for which the database has earnings data, complete or partial.
     pub stored: BTreeSet<Epoch>,
     /// The stored epochs that are not final yet, each with the root of its last block.
     pub open: BTreeMap<Epoch, Root>,
@@ -285,8 +285,10 @@ impl HistoryFile {
         })
     }
 
-    /// Stores the timeline of a block proposal. If an earlier process has stored a timeline for the same slot, that timeline is replaced
-    /// only if it is still empty, or if this process also took part in the proposal.
+    /// Stores the timeline of a block proposal.
+    ///
+    /// An earlier run of the node may have stored a timeline for the same slot. That one is kept if it records any activity and `steps`
+    /// shows that this run did not take part in the proposal.
     pub fn store_steps(&self, steps: &BlockSteps) -> Result<(), FileError> {
         const QUERY: &str = "INSERT INTO block_steps VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET steps = excluded.steps
             WHERE ? OR coalesce(steps ->> 'requested_ms', steps ->> 'decided_ms', steps ->> 'reason') IS NULL";

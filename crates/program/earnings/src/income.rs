@@ -1,7 +1,8 @@
-//! Applies fee checks to the accounts: a verified payment becomes the block's income, and a shortfall becomes a loss.
+//! Corrects the earnings with the on-chain checks of each block's fees. A verified payment becomes the block's income, and a shortfall
+//! becomes a loss.
 //!
-//! The database stores the beacon node's forecast and the later check separately, and the reader joins them. So it does not matter which is
-//! stored first, or which one a reorg replaces.
+//! The database stores the beacon node's predicted reward and the check's result separately, and they are joined when read. So they can be
+//! stored in any order, and a reorg can replace either.
 
 use crate::causes::{FEES_DIVERTED, FEES_MISSING, FEES_UNDERPAID};
 use crate::fees::{Fee, FeeOutcome};
@@ -15,7 +16,8 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    /// Returns the proposal, with its forecast execution reward replaced by the fee check's result, if any.
+    /// Returns the proposal with its best known execution reward. That is the result of the on-chain fee check if there is one, and
+    /// otherwise the beacon node's prediction.
     pub(crate) fn proposal(&self) -> Proposal {
         let forecast = self.forecast.clone();
         let Some(fee) = &self.fee else { return forecast };
@@ -79,8 +81,10 @@ impl Block {
     }
 }
 
-/// Returns a `Totals` that books `gwei` as this proposal's execution reward. The amount counts as either estimated or reported. A reported
-/// amount that was verified also counts as verified fees. All other fields are zero.
+/// Returns a `Totals` that contains only `gwei`, as this proposal's execution reward.
+///
+/// An estimate goes into `execution_estimated_gwei`, and any other amount into `execution_reported_gwei`. If the latter was verified on
+/// chain, it also goes into `verified_fees_gwei`.
 fn fees_of(proposal: &Proposal, gwei: i64) -> Totals {
     if proposal.is_execution_estimated {
         return Totals { execution_estimated_gwei: gwei, ..Totals::default() };

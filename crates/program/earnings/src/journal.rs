@@ -23,7 +23,7 @@ pub struct Journal {
     connected: Mutex<BTreeSet<PeerIndex>>,
 }
 
-/// This node's observations of the duties in a range of epochs.
+/// What this node saw while performing the duties in a range of epochs, such as which peers were connected and why duties were missed.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
     /// The observations for each duty. The `Arc` shares them with the snapshots that the rewards collector holds.
@@ -38,14 +38,15 @@ pub struct Seen {
 pub(super) struct SeenDuty {
     /// This node and the peers that were connected when the duty began.
     pub(super) present: Option<BTreeSet<PeerIndex>>,
-    /// The validators whose duty has ended. A validator appears once per signature that the duty requires of it, such as once per
-    /// subcommittee for sync contributions. A large cluster has a hundred thousand of these entries, so this is a plain list.
+    /// The validators for which this duty is over. A validator appears once per required signature, such as once per subcommittee for sync
+    /// contributions. A `Vec` keeps this compact, because a large cluster has a hundred thousand entries.
     pub(super) ended: Vec<ShortKey>,
     /// The reason for each validator that missed the duty.
     pub(super) missed: BTreeMap<GroupKey, Miss>,
     /// The payload value in Gwei of each candidate block that this node fetched.
     pub(super) offers: BTreeMap<Hash, u64>,
-    /// The bids in this node's candidate blocks that include a promised payment.
+    /// The builder bid of each candidate block that this node fetched, by the block's hash. Only bids that promise a payment inside the
+    /// payload are listed.
     pub(super) promises: BTreeMap<Hash, BuilderBid>,
     pub(super) decided: Option<Hash>,
     /// The consensus leader that chose the decided block.
@@ -79,7 +80,7 @@ pub struct Signatures {
 
 impl Signatures {
     /// Adds the attestations of a finished duty to each operator's participation count. Only attestations that a quorum signed are counted.
-    /// If an attestation had no quorum, even a healthy operator may have had nothing to sign.
+    /// The others may have failed before signing began, so a missing signature would not be the operator's fault.
     fn count(&mut self, tally: &Tally, spec: &Spec) {
         if tally.partials.is_empty() {
             return;
@@ -192,12 +193,11 @@ impl Journal {
         }
     }
 
-    /// Returns two facts about the cluster's proposal in this slot. The first is the operator who chose the block. The second is what this
-    /// node's own candidate block would have paid, in Gwei. If the node had several candidates, the lowest value is used, so that one
-    /// beacon node cannot make a leader look dishonest.
+    /// Returns the operator who chose the cluster's block in this slot, and what this node's own candidate block would have paid, in Gwei.
+    /// Of several candidates the cheapest counts, so that one beacon node's inflated value cannot make the chosen block look underpaid.
     ///
-    /// `worth_gwei` computes the value of a bid in which a builder promises a payment. The beacon node's value is not used for such a bid,
-    /// because it may count the promise in full.
+    /// `worth_gwei` values a bid in which a builder promises a payment. It replaces the beacon node's value, which may assume that the
+    /// whole promise is kept.
     pub fn proposal(
         &self,
         slot: Slot,
@@ -211,7 +211,7 @@ impl Journal {
         (seen.author, offers.into_values().min())
     }
 
-    /// Returns and resets the operators' signature counts.
+    /// Returns and resets the counts of how many attestations each operator has signed.
     pub fn take_signatures(&self) -> Signatures {
         std::mem::take(&mut self.signatures.lock())
     }

@@ -30,7 +30,7 @@ impl Latest {
         self.summary.lock().clone()
     }
 
-    /// Adds a block's fee check.
+    /// Adds the result of checking whether a block paid the fee recipient. Only the latest `KEPT_FEES` results are kept.
     pub fn add_fee(&self, fee: Fee) {
         let mut fees = self.fees.lock();
         fees.push_front(fee);

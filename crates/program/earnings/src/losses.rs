@@ -15,18 +15,18 @@ const TOO_FEW_NODES: (&str, &str) = ("too_few_nodes", "too many nodes were offli
 const STEPS_OF_A_STANDSTILL: [Reason; 3] =
     [Reason::Undecided, Reason::RandaoIncomplete, Reason::PartialsMissing];
 
-/// A summary of all losses that have the same reason and the same missing operators.
+/// A summary of the rewards lost by a group of duties that failed for the same reason, with the same operators missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Cause {
     /// A description of the affected duties, such as `1 block, 2 attestations`.
     pub what: String,
-    /// The losses' reason code, or `too_few_nodes` for a cluster outage.
+    /// The code for why these duties lost rewards, or `too_few_nodes` for a cluster outage.
     pub reason: String,
     /// The operator-facing explanation of the reason.
     pub why: &'static str,
     /// The names of the operators who were missing.
     pub missing: Vec<String>,
-    /// The Unix time of the first loss.
+    /// The Unix time of the first duty that lost rewards for this reason.
     pub since: u64,
     /// The Unix time of the last loss.
     pub time: u64,

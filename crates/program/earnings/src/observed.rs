@@ -39,7 +39,7 @@ impl Summary {
 }
 
 impl Fee {
-    /// Records the result of this fee check in `observed`.
+    /// Reports whether this block paid the fee recipient to `observed`, from which the node's status and alerts are derived.
     pub fn report_to(&self, observed: &mut Observations) {
         let loss = match self.outcome {
             FeeOutcome::Unknown => return,

@@ -234,13 +234,13 @@ impl Reader {
         Ok(proposals)
     }
 
-    /// Returns the proposal steps of the latest `most` blocks, newest first.
+    /// Returns the proposal timelines of the latest `most` blocks, newest first. A timeline records when each step of a proposal happened.
     pub fn latest_steps(&self, most: usize) -> Rows<BlockSteps> {
         self.steps("ORDER BY slot DESC LIMIT ?", i64::try_from(most).unwrap_or(i64::MAX))
     }
 
-    /// Returns the proposal timelines of all missed blocks, newest first. The chain's data decides whether a block was missed. If that data
-    /// is not stored for the block's epoch yet, what this node saw during the proposal decides instead.
+    /// Returns the proposal timelines of all missed blocks, newest first. The stored chain data decides whether a block was missed. For an
+    /// epoch that is not stored yet, this falls back on the node's own observations.
     pub fn steps_of_lost_blocks(&self) -> Rows<BlockSteps> {
         let booked = self.blocks(&self.due, i64::MAX)?;
         let is_missed: BTreeMap<u64, bool> =
@@ -251,8 +251,8 @@ impl Reader {
         Ok(all)
     }
 
-    /// Reads the proposal steps that match an SQL clause. Unreadable rows are skipped, so that one bad row does not make the whole history
-    /// unusable.
+    /// Reads the block proposal timelines that match an SQL clause. Unreadable rows are skipped, so that one bad row does not make the
+    /// whole history unusable.
     fn steps(&self, selection: &str, value: i64) -> Rows<BlockSteps> {
         if !self.file.table_exists(None, "block_steps")? {
             return Ok(Vec::new());

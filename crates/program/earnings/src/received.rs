@@ -17,7 +17,8 @@ const WEI_PER_GWEI: u128 = 1_000_000_000;
 pub enum FeeEvidence {
     /// The evidence is the fee recipient's balance: its increase in this block, excluding withdrawals, shows the amount paid.
     Balance,
-    /// The receipt of the block's last transaction shows whether the payment succeeded.
+    /// The evidence is the receipt of the block's last transaction, in which a builder pays the fee recipient. The receipt shows whether
+    /// that transaction succeeded.
     Receipt,
     /// The evidence is the block's transfers to the fee recipient. They may have failed, so their value is only an upper bound on the
     /// amount paid. Releases up to 0.4.0 counted such a transfer as a payment.
@@ -36,11 +37,12 @@ pub enum FeeEvidence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UnknownReason {
-    /// No beacon node returned the block, or the next one.
+    /// The check needs both the cluster's block and the block after it, and no beacon node returned one of the two.
     BlockNotShown,
     /// The next block builds on the execution payload, but no beacon node returned that payload.
     PayloadNotShown,
-    /// The chain continued without the payload, and may or may not pay the bid from the builder's stake.
+    /// The next block does not build on the execution payload. It is then unknown whether the protocol still pays the bid from the
+    /// builder's stake.
     PayloadNotAdopted,
     /// No execution client is configured.
     NoExecutionNode,
@@ -48,7 +50,8 @@ pub enum UnknownReason {
     ExecutionNodeFailed,
     /// The fee recipient has other income or spending in the block.
     OtherPayments,
-    /// A builder's payload is empty, and the node has no block of its own to compare it with.
+    /// A builder's payload is empty. The node fetched no candidate block of its own, so it cannot tell whether there were any fees to earn
+    /// in that slot.
     NoOwnBlock,
     /// A reason stored by a newer release, which this one does not recognise.
     #[serde(other)]
@@ -87,14 +90,15 @@ pub(crate) struct Bound {
 pub(crate) struct Received {
     /// The amount that the payload's last transaction provably paid. Builders pay in the last transaction.
     pub(crate) payment: Bound,
-    /// The priority fees, if the payload's fee recipient is the cluster's and the balance change confirms them.
+    /// The priority fees that the cluster received, as shown by its balance increase. Only set if the payload names the cluster's address
+    /// as its fee recipient.
     pub(crate) priority_fees: Option<Bound>,
-    /// The increase in the fee recipient's balance, minus withdrawals and minus transfers before the payload's last transaction. Builders
-    /// pay the proposer in that last transaction. `None` if the increase is unknown, or if the builder's payment failed.
+    /// The part of the fee recipient's balance increase that is not explained by withdrawals or by ordinary transfers. The last transaction
+    /// is not subtracted, because builders pay the proposer in it. `None` if the increase is unknown, or if the builder's payment failed.
     unexplained: Option<Bound>,
     /// An upper bound on what the fee recipient received from all sources.
     pub(crate) most: Option<Bound>,
-    /// Why the amount that the fee recipient received cannot be determined more precisely. Reported if the fee check's outcome is unknown.
+    /// Why only bounds on the fee recipient's income are known, and not the exact amount. Reported if the fee check's outcome is unknown.
     pub(crate) reason: UnknownReason,
 }
 
@@ -102,7 +106,7 @@ pub(crate) struct Received {
 #[derive(Clone, Copy)]
 struct Gain {
     wei: u128,
-    /// Whether a fee recipient spent something in the block, in which case it may have received more than `wei`.
+    /// Whether a fee recipient also spent funds in the block. If so, `wei` may understate its income.
     has_spent: bool,
 }
 
@@ -179,9 +183,11 @@ impl LastTransaction {
         self.has_succeeded == Some(false)
     }
 
-    /// Returns the amount that the transaction provably paid to the fee recipient. `gain` is the recipient's balance increase.
-    /// `unexplained` is the part of that increase that earlier transactions do not account for. Up to `most_fees` of `unexplained` may be
-    /// priority fees.
+    /// Returns the amount that the transaction provably paid to the fee recipient.
+    ///
+    /// - `gain` is the recipient's balance increase.
+    /// - `unexplained` is that increase minus the transfers in earlier transactions.
+    /// - `most_fees` is an upper bound on the priority fees in `unexplained`.
     fn payment(&self, gain: Option<Gain>, unexplained: Option<u128>, most_fees: u128) -> Bound {
         if self.has_failed() {
             return Bound::default();
@@ -206,7 +212,8 @@ impl LastTransaction {
         Bound::default()
     }
 
-    /// Returns the Wei that the fee recipient may have received from this transaction and forwarded immediately, as a contract can.
+    /// Returns how much Wei this transaction may have paid the fee recipient without raising its balance. That happens if the recipient is
+    /// a contract that forwards payments immediately.
     fn may_be_passed_on(&self) -> u128 {
         match self.has_succeeded {
             Some(false) => 0,
@@ -218,7 +225,8 @@ impl LastTransaction {
 }
 
 impl Received {
-    /// Computes the bounds for the payload of a block with this timestamp. `execution` is `None` if no execution client is configured.
+    /// Computes lower and upper bounds on what `payload` paid to `recipients`. `timestamp` is the block's timestamp. `execution` is `None`
+    /// if no execution client is configured.
     pub(crate) fn of(
         payload: &Payload,
         recipients: &[Address],
@@ -302,9 +310,10 @@ impl Received {
     }
 }
 
-/// Returns an upper bound on what the fee recipient received, based on its balance increase `gain`. `transferred` is the value of the
-/// block's transfers to the recipient. If the balance rose by less than that, the recipient may have passed the money on, so `transferred`
-/// is added to the bound.
+/// Returns an upper bound on what the fee recipient received, or `None` if the recipient also spent funds in the block.
+///
+/// The bound is normally the balance increase `gain`. If that is less than `transferred`, the sum of the block's transfers to the
+/// recipient, the recipient may have forwarded the money. The bound is then `gain` plus `transferred`.
 fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     if gain.has_spent {
         return None;
@@ -315,8 +324,8 @@ fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     Some(Bound::by_balance(gain.wei))
 }
 
-/// Returns an upper bound on the amount received, based on the transfers alone. Only valid if none of the earlier transactions calls an
-/// unknown contract.
+/// Returns an upper bound on what the fee recipient received, by adding up the block's transfers to it. `offered_earlier` is their sum
+/// before the `last` transaction. Only valid if no transaction before `last` calls an unknown contract.
 fn most_by_transfers(offered_earlier: u128, last: &LastTransaction) -> Option<Bound> {
     if last.has_failed() {
         return Some(Bound { wei: offered_earlier, evidence: FeeEvidence::Receipt });

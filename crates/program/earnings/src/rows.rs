@@ -31,7 +31,7 @@ const TABLES: [&str; 13] = [
 /// The maximum line length. The row for a non-final epoch with 100,000 validators takes a few megabytes.
 const LINE_BYTES: u64 = 256 << 20;
 
-/// The maximum total size of all lines. A year of history for 100,000 validators is smaller.
+/// The maximum total size of an exported earnings history. A year of history for 100,000 validators is smaller.
 const ALL_BYTES: u64 = 16 << 30;
 
 #[derive(Serialize, Deserialize)]

@@ -12,9 +12,9 @@ pub(crate) const SOURCE_SLOTS: u64 = 5;
 /// Returns the Gwei that an attestation lost, excluding network-wide losses. `empty_slots` is the number of empty slots directly after the
 /// attestation's slot.
 ///
-/// A loss is network-wide if too few validators earned that reward component. Their fraction is the ideal reward divided by the penalty,
-/// because the reward scales with participation and the penalty does not. A missed head vote has no penalty, so the source's amount is
-/// used, which has the same weight.
+/// A lost source, target or head reward is network-wide if too few validators earned it. The ideal reward scales with participation and the
+/// penalty does not, so their ratio gives the participation rate. A missed head vote has no penalty, so the head reward is compared with
+/// the source reward or penalty, whose weight in the spec is the same.
 pub(crate) fn own_loss(paid: &AttestationReward, ideal: &AttestationReward, empty_slots: u64) -> i64 {
     let mut lost = 0;
     if is_usual(ideal.target, paid.target.saturating_abs()) {

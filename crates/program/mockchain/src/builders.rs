@@ -18,17 +18,17 @@ pub enum Builder {
     /// A builder that bids 1 Gwei on the chain's p2p network.
     #[default]
     Public = 0,
-    /// A builder that pays 0.02, 0.05 or 0.08 ETH from its stake.
+    /// A builder that pays the proposer from its stake. Its bid cycles through 0.02, 0.05 and 0.08 ETH from slot to slot.
     Staked = 1,
     /// A builder that pays nothing from its stake, and promises 0.01, 0.04, 0.06 or 0.12 ETH inside the payload.
     Promising = 2,
-    /// A builder that pays nothing from its stake, and promises 1,000 ETH.
+    /// A builder that pays nothing from its stake, and claims that its payload will pay the proposer 1,000 ETH.
     Boastful = 3,
     /// A mock MEV relay for `phalanx rehearsal`. It acts as a builder whose bid is paid to the proposer from the builder's stake.
     StakedRelay = 4,
-    /// A rehearsal relay that pays the promised amount inside the payload.
+    /// A mock MEV relay for `phalanx rehearsal`, whose payload pays the proposer the full amount that its bid promised.
     HonestRelay = 5,
-    /// A rehearsal relay that pays only a tenth of the promised amount.
+    /// A mock MEV relay for `phalanx rehearsal`, whose payload pays the proposer only a tenth of what its bid promised.
     CheatingRelay = 6,
 }
 

@@ -50,11 +50,11 @@ pub(crate) enum Habit {
     RegistersExited,
     /// The client reports that it is syncing, with a sync distance of 0, because it is backfilling old blocks.
     LoadsOldBlocks,
-    /// The client reports validator liveness only with a flag, and that flag is not set.
+    /// The client does not report validator liveness, because it was started without the flag that enables liveness tracking.
     TracksNoLiveness,
     /// The client responds to a published blinded block with an empty 202.
     LeavesBlocksToRelays,
-    /// After one premature block request, the client builds no block for that slot.
+    /// If a block is requested before its slot begins, the client builds no block for that slot, even when asked again.
     SpoilsEarlySlots,
 }
 

@@ -46,8 +46,8 @@ impl ChainConfig {
         }
     }
 
-    /// Configures the chain for the `rehearsal` network. This chain runs built-in validators, accepts deposits, shortens waiting periods to
-    /// a few epochs, and keeps a [`Verdict`](crate::Verdict) on the deposited validators.
+    /// Configures the practice chain for `phalanx rehearsal`. This chain runs built-in validators, accepts deposits, and shortens waiting
+    /// periods to a few epochs. It also reports how the deposited validators perform, in a [`Verdict`](crate::Verdict).
     pub fn rehearsal(
         listen: SocketAddr,
         slot_ms: u64,

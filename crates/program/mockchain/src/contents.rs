@@ -74,7 +74,7 @@ pub(crate) struct PayloadVotes {
     pub(crate) signature: SignatureBytes,
 }
 
-/// The parts of the execution payload that vary on this chain.
+/// The execution payload fields that differ between the mock chain's blocks. All other fields are fixed or derived from these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Payload {
     pub(crate) parent_hash: Hash32,
@@ -85,7 +85,7 @@ pub(crate) struct Payload {
     pub(crate) timestamp: u64,
 }
 
-/// The parts of a block that validation needs, beyond those of [`Proposal`].
+/// The fields of a block's body that the mock chain needs for validation, but that [`Proposal`] does not expose.
 #[derive(Clone, Debug)]
 pub(crate) struct Content {
     pub(crate) aggregates: Vec<Aggregate>,
@@ -108,12 +108,12 @@ pub(crate) enum PayloadContent {
     },
 }
 
-/// A payload inside its block.
+/// An execution payload that is embedded in its beacon block, as before Gloas, with the data needed to validate it.
 #[derive(Clone, Debug)]
 pub(crate) struct WholePayload {
     pub(crate) payload: Payload,
     pub(crate) block_hash: Hash32,
-    /// The hash the payload should have.
+    /// The block hash recomputed from the payload's fields. The payload is only valid if `block_hash` equals it.
     pub(crate) computed_block_hash: Hash32,
     pub(crate) blobs: usize,
     /// Whether the blobs match the commitments of the block.
@@ -135,7 +135,7 @@ impl SyncSignature {
 }
 
 impl PayloadContent {
-    /// Returns the payload's fee recipient. For a builder's bid, this is the address that the builder pays.
+    /// Returns the payload's fee recipient. For a builder's bid, this is the address that receives the builder's payment.
     pub(crate) fn fee_recipient(&self) -> Address {
         match self {
             PayloadContent::Whole(whole) => whole.payload.fee_recipient,

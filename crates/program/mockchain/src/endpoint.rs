@@ -35,9 +35,10 @@ struct Inner {
     /// For each route, the latest slot in which a request was rejected. This implements the fault that rejects each route's first request
     /// in every slot.
     refused: Mutex<BTreeMap<String, Slot>>,
-    /// The routes whose one transient fault has already occurred.
+    /// The API routes on which a simulated transient fault has already been injected. Such a fault occurs only once per route.
     faulted_routes: Mutex<BTreeSet<String>>,
-    /// The latest slot for which a block was requested before the slot began. Some simulated clients then build no block for that slot.
+    /// The latest slot whose block was requested before the slot began. Used to simulate beacon nodes that refuse to build a slot's block
+    /// after such an early request.
     spoiled: Mutex<Option<Slot>>,
     /// The time until which the beacon node is too busy to respond, in nanoseconds since genesis.
     busy_until_ns: AtomicI64,
@@ -150,7 +151,7 @@ impl Endpoint {
         Slot(u64::try_from(self.0.clock.now_ns() / self.0.slot_ns).unwrap_or(0))
     }
 
-    /// The beacon node with its current faults.
+    /// Returns this mock beacon node's configuration, with the simulated faults that are active in the current slot.
     pub(crate) fn node(&self) -> BeaconNode {
         self.node_in(self.slot())
     }

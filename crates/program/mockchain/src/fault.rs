@@ -108,7 +108,7 @@ const WITHOUT_NUMBER: [(&str, Fault); 22] = [
     ("parent", Fault::Build(BuildFault::UnknownParent)),
 ];
 
-/// The blocks that a beacon node follows.
+/// A mock beacon node's view of the chain: up to date, stuck at a slot, or on a separate fork.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum View {
     /// The beacon node follows all of the chain's blocks.

@@ -13,7 +13,7 @@ pub(crate) struct Finality {
     bits: [bool; 4],
 }
 
-/// An epoch's checkpoint on the branch and how many validators attested to it.
+/// An epoch's checkpoint on one branch of the block tree, and how many validators attested to it as their target.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Support {
     pub(crate) checkpoint: Checkpoint,

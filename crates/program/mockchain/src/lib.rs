@@ -205,13 +205,15 @@ impl Chain {
         self.shared.state().messages().clone()
     }
 
-    /// Returns the rehearsal's report on the deposited validators so far.
+    /// Returns a report on how the deposited validators have performed so far. `phalanx rehearsal` shows it to the user.
     pub fn verdict(&self) -> Verdict {
         self.shared.state().verdict(self.now_ns())
     }
 
-    /// Moves the Gloas fork to the first epoch for which running nodes can prepare, and returns that epoch. From then on, the validators
-    /// deposited after genesis propose every second block. So a rehearsal soon gets to use each of its mock MEV relays.
+    /// Moves the Gloas fork to the first epoch for which running nodes can prepare, and returns that epoch.
+    ///
+    /// From that epoch on, the validators deposited after genesis propose every second block. In `phalanx rehearsal` those are the user's
+    /// validators, who thus soon get a block from each mock MEV relay.
     pub fn hasten_gloas(&self) -> Epoch {
         self.shared.state().hasten_gloas(self.now_ns())
     }
@@ -236,8 +238,8 @@ impl Chain {
         self.shared.state().schedule().proposer(slot)
     }
 
-    /// The members of the sync committee that signs in a slot, by position. In the last slot of a period that is the
-    /// next period's committee, as on a real chain.
+    /// Returns the members of the sync committee that signs in `slot`, in committee order. As on a real chain, the last slot of a period is
+    /// signed by the next period's committee.
     pub fn sync_committee(&self, slot: Slot) -> Vec<ValidatorIndex> {
         self.shared.state().schedule().sync_committee_signing(slot).positions().to_vec()
     }

@@ -134,7 +134,8 @@ impl MessageLog {
         self.preferences.get(&slot)
     }
 
-    /// The authorizations that the proposer of a slot sent for builders.
+    /// Returns the `data` of each `BuilderRequestAuth` that the slot's proposer sent. Such a message authenticates the proposer's requests
+    /// to a builder.
     pub fn builder_requests(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
         self.builder_requests.iter().filter(move |(of, _)| *of == slot).map(|(_, data)| data.as_slice())
     }

@@ -98,8 +98,8 @@ async fn vote(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
     }
 }
 
-/// Whether the slot has already ended, as can happen on a busy machine. The chain would reject late messages, and the user would blame the
-/// cluster for that.
+/// Whether the slot has already ended, as can happen on a busy machine. The built-in validators then skip their messages. The chain would
+/// reject those as late, and the user would mistake the rejections for faults of the cluster.
 fn is_over(shared: &Shared, spec: &Spec, slot: Slot) -> bool {
     spec.slot_at_ns(shared.now_ns()) > slot
 }

@@ -43,11 +43,11 @@ pub enum Rejection {
     /// The validator already sent a different message of this type for the slot, and only the first is accepted. This is not slashable.
     #[error("validator {validator} has sent another {what} for slot {slot}")]
     Second {
-        /// The validator.
+        /// The validator that sent two different messages.
         validator: ValidatorIndex,
         /// The type of message.
         what: &'static str,
-        /// The slot.
+        /// The slot that both messages are for.
         slot: Slot,
     },
     /// The subcommittee index is out of range: there are only four subcommittees.

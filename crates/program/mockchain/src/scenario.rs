@@ -37,7 +37,8 @@ pub struct Scenario {
     pub slots_per_epoch: Option<u64>,
     /// A network upgrade that is scheduled for an epoch after genesis, if any.
     pub fork: Option<LaterFork>,
-    /// Whether the chain is a rehearsal, as configured by [`ChainConfig::rehearsal`](crate::ChainConfig::rehearsal).
+    /// Whether this is the practice chain of `phalanx rehearsal`, as configured by
+    /// [`ChainConfig::rehearsal`](crate::ChainConfig::rehearsal).
     pub is_rehearsal: bool,
     /// Treats the deposited validators as a tiny part of the network. They attest once per epoch, are never in a sync committee, and
     /// propose only in slots assigned with [`Chain::give_block`](crate::Chain::give_block).

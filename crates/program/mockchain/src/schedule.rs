@@ -22,7 +22,7 @@ pub(crate) struct Schedule {
     seed: [u8; 32],
     spec: Spec,
     validators: u64,
-    /// From this index on, each validator is in at most one sync subcommittee.
+    /// Validators with this validator index or a higher one are in at most one sync subcommittee, as nearly all are on a large network.
     one_subcommittee_from: Option<ValidatorIndex>,
     /// The activation epochs of the validators that came after genesis, once they are known.
     activations: BTreeMap<ValidatorIndex, Option<Epoch>>,
@@ -114,7 +114,8 @@ impl Schedule {
         self.deposited_favoured_from = Some(epoch);
     }
 
-    /// Returns the slot's payload committee by position, drawn from the slot's attesters. A validator may hold several positions.
+    /// Returns the members of the slot's payload timeliness committee, in committee order. They are drawn from the slot's attesters, and a
+    /// validator may appear several times.
     pub(crate) fn payload_committee(&self, slot: Slot) -> Vec<ValidatorIndex> {
         let committees = self.committees(self.spec.epoch_of(slot));
         let attesters = committees.indices().flat_map(|committee| committees.members(slot, committee));

@@ -43,7 +43,7 @@ pub(super) struct Served {
 }
 
 impl Served {
-    /// The beacon node with its current faults.
+    /// Returns this mock beacon node's configuration, with the simulated faults that are active in the current slot.
     fn node(&self) -> BeaconNode {
         self.endpoint.node()
     }

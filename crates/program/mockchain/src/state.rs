@@ -92,7 +92,8 @@ pub(crate) struct ChainState {
     registrations: BTreeMap<ValidatorIndex, SignedValidatorRegistration>,
     /// The proposer preferences (Gloas), by proposal slot and dependent root.
     preferences: BTreeMap<(Slot, Root), ProposerPreferences>,
-    /// Produced blocks by root, kept because the signed block comes back without some of its parts.
+    /// The unsigned blocks that the beacon nodes have produced, by root. They supply the execution payload, which is missing when a blinded
+    /// or Gloas block comes back signed.
     built: BTreeMap<Root, Proposal>,
     /// The latest blocks in full.
     bodies: VecDeque<SignedProposal>,
@@ -190,7 +191,7 @@ impl ChainState {
         self.indices.get(pubkey).copied()
     }
 
-    /// A block in full, if it is one of the latest.
+    /// Returns the full signed block with this root. Returns `None` for an old block, because only the latest ones are kept in full.
     pub(crate) fn body(&self, root: &Root) -> Option<&SignedProposal> {
         self.bodies.iter().find(|signed| signed.block_root() == *root)
     }
@@ -220,7 +221,7 @@ impl ChainState {
         Ok(AttestationData { index: self.payload_index(head, slot), ..vote })
     }
 
-    /// The correct attestation data in a slot for a given head, apart from its index.
+    /// Returns the attestation data that an honest validator would sign in `slot`, given `head`. The `index` field is left at its default.
     fn vote_for(&self, head: Root, slot: Slot) -> Option<AttestationData> {
         let epoch = self.spec.epoch_of(slot);
         Some(AttestationData {

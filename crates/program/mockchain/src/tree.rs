@@ -36,7 +36,7 @@ pub(crate) struct Block {
     pub(crate) payload_positions: Vec<usize>,
     /// The justified and finalized checkpoints as of this block's epoch.
     pub(crate) finality: Finality,
-    /// If the chain considers this block invalid, the slot in which its fork starts. Such a block is never the head.
+    /// Set if this block is on a simulated invalid fork, to the slot in which that fork starts. Such a block is never the head.
     pub(crate) other_fork: Option<Slot>,
 }
 

@@ -28,7 +28,8 @@ pub(crate) const REQUESTS: usize = 1_024;
 /// How long to delay the error response to an attestation data request when none of the cluster's validators attests in that slot.
 const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 
-/// How long submitted builder authorizations wait for the engine to learn the proposer duties.
+/// How long to hold a validator client's `SignedBuilderRequestAuth` messages, which authenticate a proposer to builders, while the engine
+/// fetches the proposer duties.
 const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A validator client's request to the engine, with the channel for the response.
@@ -129,7 +130,7 @@ impl EngineBackend {
         self.submit_checked(items, |item| self.check_validator(validator_of(item)), submission).await
     }
 
-    /// Submits the items that pass the check.
+    /// Runs `check` on each of `items`, and submits those that pass in one batch. Returns one result per item, in order.
     async fn submit_checked<T>(
         &self,
         items: Vec<T>,
@@ -407,8 +408,8 @@ impl Backend for EngineBackend {
     }
 }
 
-/// Filters out the items that were rejected for a wrong signature. Items rejected for other reasons are kept, because they still show which
-/// settings the validator client uses.
+/// Returns the validator client's `items`, except those that were rejected for a wrong signature. The caller reads the client's settings
+/// from these items, which works even if an item was rejected for another reason.
 fn without_wrong_signatures<'a, T>(
     items: &'a [T],
     results: &[Result<(), ApiError>],

@@ -56,7 +56,8 @@ pub(crate) struct ChainClient {
     pub(crate) state: Arc<ChainState>,
     /// The time after which responses are useless. Set if this clone serves a single duty.
     deadline: Option<Instant>,
-    /// The channel on which this clone sends the engine early results, before a request completes.
+    /// The channel to the engine for results that are ready before the whole request is, such as the head's payload hash while a block is
+    /// still being built.
     early_inputs: Option<mpsc::Sender<Input>>,
 }
 
@@ -108,8 +109,8 @@ pub(crate) struct ChainState {
     new_exits: Notify,
     /// Whether a beacon node has reported that no validator is active.
     pub(crate) is_idle: AtomicBool,
-    /// Whether the node was restored from a backup and its key shares might be outdated. An epoch without attestations then does not pass
-    /// the doppelganger check, because nodes with newer shares may just be offline.
+    /// Whether the node was restored from a backup, so that its key shares might be outdated. If so, seeing no attestations for an epoch is
+    /// not enough to pass the doppelganger check: nodes with newer shares may just be offline.
     pub(crate) doubts_shares: AtomicBool,
     /// The head that the engine follows.
     head: Mutex<Option<Head>>,
@@ -183,7 +184,8 @@ impl ChainClient {
         }
     }
 
-    /// Listens to one beacon node's events and polls its status. A spare beacon node is watched only while it is needed.
+    /// Listens to one beacon node's events and polls its status. Pauses while that beacon node is an idle spare, meaning a backup that is
+    /// not used while the other beacon nodes are healthy.
     async fn watch_endpoint(self, position: usize, inputs: mpsc::Sender<Input>) {
         let client = &self.config.client;
         if let Some(&clients) = self.config.named_clients.get(position) {

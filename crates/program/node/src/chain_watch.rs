@@ -1,7 +1,7 @@
 //! Determines the chain configuration that a node follows, and watches for changes in its beacon nodes' fork schedules.
 //!
-//! Only the main beacon nodes are trusted, and only about forks that are not yet settled ([`KnownChain`] has the rules). A fallback or a
-//! spare is often a provider that several operators share, so it can never change the configuration.
+//! Only the main beacon nodes are trusted, and only about forks that are not yet finalized ([`KnownChain`] has the rules). A backup beacon
+//! node (a fallback or a spare) is often a provider that several operators share, so it can never change the configuration.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +36,8 @@ type ReportedSpec = Result<Spec, EndpointFailure>;
 #[derive(Clone)]
 pub(crate) struct BeaconNodes {
     pub(crate) client: Client,
-    /// How many of the client's endpoints are main ones. The fallbacks and spares come after them.
+    /// The number of main beacon nodes, which come first among the client's endpoints. Only they are trusted about the fork schedule. The
+    /// other endpoints are backups (fallbacks and spares).
     pub(crate) main: usize,
     pub(crate) file: ChainFile,
     /// The link to the keeper (the process that holds the key shares), which writes `chain.json` for the node.
@@ -124,11 +125,11 @@ impl BeaconNodes {
         })
     }
 
-    /// Marks the forks that all main (non-fallback) beacon nodes have finalized as settled, which means that they can no longer change.
-    /// Returns the latest epoch that any of those beacon nodes has finalized.
+    /// Marks the forks that all main (non-fallback) beacon nodes have finalized as settled, meaning that they can no longer change. Returns
+    /// the latest epoch that any main beacon node has finalized.
     ///
-    /// Nothing is settled while the main beacon nodes disagree: the client does not use a beacon node whose forks differ, so it gets no
-    /// finalized epoch from it. Nothing is settled either while one of them is unreachable, since it might disagree.
+    /// Nothing is settled while the main beacon nodes disagree, because a beacon node with different forks is not used and so reports no
+    /// finalized epoch. Nothing is settled either while a main beacon node is unreachable, since it might disagree.
     async fn settle(&self, chain: &mut KnownChain, reported: &[ReportedSpec]) -> Option<Epoch> {
         if reported[..self.main].iter().any(Result::is_err) {
             return None;

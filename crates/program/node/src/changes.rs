@@ -1,20 +1,20 @@
-//! Executes the changes that operators suggest and approve, while the node runs (docs/protocol/changes.md).
+//! Executes the cluster changes that operators suggest and approve, while the node runs (docs/protocol/changes.md).
 //!
 //! | module | does |
 //! |---|---|
-//! | this one | reads the suggestion pool, and starts the actions that are due |
+//! | this one | reads the suggested changes and their approvals (the *suggestion pool*), and starts the actions that are due |
 //! | `exchange` | requests the peers' signed messages, and responds to their requests |
 //! | `signatures` | combines the approvers' partial signatures into registrations and exits |
 //! | `builders` | puts the cluster's builder list into effect |
 //! | `ceremony` | runs the key ceremony over the node's own connections |
 //! | `invitations` | serves a joining operator's invitation |
-//! | `lifecycle` | drives `reconfiguration::lifecycle`: expiry, the switch, leaving, restores, share bundles, old key shares, the brake |
-//! | `locks` | the current lock and the next one |
-//! | `switch` | switches to the next lock between two runs of the node |
+//! | `lifecycle` | drives `reconfiguration::lifecycle`: expiring, rotating, backing up and deleting key shares, leaving the cluster, restores, and the halt after a slashing |
+//! | `locks` | holds the current cluster lock and the one that will replace it |
+//! | `switch` | switches to the next lock while the node restarts |
 //! | `replacement_proofs` | stores the proofs that a lock was replaced |
 //! | `recovery` | exchanges those proofs and encrypted key share backups (*share bundles*), even with nodes that run another lock |
-//! | `addresses` | keeps the peers' addresses across changes of their positions |
-//! | `report` | the log and the status |
+//! | `addresses` | keeps the peers' addresses when their indices change |
+//! | `report` | updates the log and the status |
 //!
 //! The rules for approvals and actions are in the crate `reconfiguration`. The files are in `store::changes` and `store::lock_rotation`.
 
@@ -123,7 +123,8 @@ async fn follow_suggestions(recovery: Arc<RecoveryProtocol>, mut files: Director
     }
 }
 
-/// Loads the suggestion pool, then exchanges signed messages with the peers and executes the due actions until an error occurs.
+/// Loads the suggested cluster changes from disk. Then, until an error occurs, syncs them and their approvals with the peers, and executes
+/// the approved changes.
 async fn run(
     recovery: &RecoveryProtocol,
     report: &mut Report,
@@ -171,7 +172,8 @@ struct Changes<'a> {
     stored: StoredPool,
     ceremony: Ceremony,
     combining: Combining,
-    /// The suggestions that `record_exits` has already written to the record of exits.
+    /// The suggested cluster changes that `record_exits` has already written to the exit record, the file that tracks who holds exit
+    /// signatures.
     recorded: BTreeSet<Id>,
     /// The suggestions that could not be written to the record of exits. The write is retried, but its failure is logged only once.
     failed_records: BTreeSet<Id>,
@@ -216,7 +218,7 @@ impl Changes<'_> {
                 .any(|entry| matches!(entry.state(now), State::Open | State::Agreed))
     }
 
-    /// Closes the suggestions that have taken effect, and those that no longer can.
+    /// Closes each suggested cluster change that has taken effect, or that can no longer take effect.
     fn close_suggestions(&mut self, now: u64) -> Result<(), store::Error> {
         // A job also ends if later registrations are in effect. So the look at those has to follow the job's end.
         let combined = self.combining.take_finished();
@@ -232,7 +234,8 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Deletes the operator's consent to each closed suggestion. The partial signatures that were stored with the consent are deleted too.
+    /// Deletes this operator's stored approval of each suggested cluster change that is no longer pending. The partial signatures that were
+    /// stored with the approval are deleted too.
     fn delete_consents_of_closed_suggestions(&mut self, now: u64) {
         let mut closed = Vec::new();
         for entry in self.stored.pool.entries() {
@@ -271,7 +274,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Starts or executes one action that the suggestion pool has returned.
+    /// Executes one step of a suggested cluster change. A long step, such as a key ceremony, is only started here and continues in the
+    /// background.
     fn start(&mut self, action: Action, now: u64) -> Result<(), store::Error> {
         match action {
             Action::Release(id) => self.release_signatures(id, now)?,
@@ -326,7 +330,8 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// Keeps this node's ceremony running, if it has one, and records the result in the suggestion pool.
+    /// Polls this node's key ceremony, if there is one, and starts or resumes it if needed. Records the result with the suggested cluster
+    /// change that the ceremony carries out.
     fn follow_ceremony(&mut self, now: u64) -> Result<(), store::Error> {
         // `id` names the suggested change that the ceremony carries out.
         let Some(id) = self.ceremony.suggestion() else { return Ok(()) };

@@ -58,7 +58,7 @@ pub(crate) struct ClientEvidence {
     differing: BTreeMap<(GroupKey, Source), (Slot, Comparison)>,
     /// The request kinds whose latest request could not be parsed, with the slot of that request.
     unreadable: BTreeMap<Source, Slot>,
-    /// The proposer for each Gloas proposal that has not been assessed yet.
+    /// The proposer of each Gloas proposal for which `close_proposals` has not yet checked the validator client's messages.
     proposers: BTreeMap<Slot, GroupKey>,
     signed: BTreeMap<Slot, Signed>,
 }
@@ -102,8 +102,8 @@ impl ClientEvidence {
     /// Removes the proposals in slots before `now`, and checks the messages that the validator client sent for them. Returns the slot and
     /// the problems of the latest proposal that could be checked.
     ///
-    /// A missing message is only a problem if the client `had_to_send` it to this process. Otherwise, a proposal is checked only if its
-    /// proposer preferences arrived.
+    /// `had_to_send` says whether this process should have received the client's messages for a proposal. If it returns true, missing
+    /// messages are problems. If it returns false, the proposal is checked only if its proposer preferences arrived.
     pub(crate) fn close_proposals(
         &mut self,
         now: Slot,

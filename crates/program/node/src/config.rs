@@ -129,15 +129,18 @@ pub struct Config {
 /// Controls the beacon node requests that no duty needs: those for earnings, the chain's queues and inclusion checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionalRequests {
-    /// Make no optional requests.
+    /// Send only the beacon node requests that duties need.
     Off,
-    /// Make only requests that need no historical state, and only while responses are fast.
+    /// Send requests that no duty needs, but only if they need no historical state, and only while the beacon node responds quickly.
     Recent,
-    /// Also make requests that need historical state, even if a response takes a whole slot.
+    /// Send all requests that no duty needs, including those for historical states, even if a response takes a whole slot.
     All,
 }
 
-/// The keymanager API of a validator client or a remote signer. It has no `Debug`, because the address may hold a password.
+/// The keymanager API of a validator client or a remote signer. The node imports keystores through it, including the new ones before a key
+/// rotation (the *switch*).
+///
+/// This type has no `Debug`, because the address may hold a password.
 #[derive(Clone)]
 pub struct SwitchKeyManager {
     /// The URL of the keymanager API.
@@ -164,7 +167,8 @@ impl Config {
             && self.remote_signers.is_empty()
     }
 
-    /// Returns all beacon node URLs: the main ones, then the fallbacks, then the spares.
+    /// Returns all beacon node URLs: the main ones, then the fallbacks, then the spares. Spares are rate-limited, and used only when no
+    /// other beacon node is healthy.
     pub fn all_beacon_node_endpoints(&self) -> Vec<Url> {
         self.beacon_nodes_by_role().into_iter().flat_map(|(_, urls)| urls).cloned().collect()
     }

@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(400);
 #[derive(Clone)]
 pub(crate) struct DirectoryWatch {
     changes: Arc<AtomicU64>,
-    /// The change counter's value at this reader's last read, and the time of that read.
+    /// The value of `changes` when this clone last read the directories, and the time of that read.
     seen: Option<(u64, Instant)>,
     fallback: Duration,
 }

@@ -28,10 +28,11 @@ use crate::Config;
 use crate::chain::ChainClient;
 use crate::chain::pace::{Effort, Pace};
 
-/// How many epochs back the collector detects reorgs, and backfills gaps if the operator allows requests for historical states.
+/// How many past epochs the earnings collector revisits. It detects reorgs in these epochs. It also fills gaps in them, if the operator
+/// allows requests for historical states.
 const CATCH_UP_EPOCHS: u64 = 16;
 
-/// The maximum number of attempts to collect an epoch, rotating through the beacon nodes.
+/// The maximum number of attempts to fetch one epoch's rewards. The attempts rotate through the beacon nodes.
 const TRIES: usize = 3;
 
 const NO_VALIDATOR: &str = "No earnings until a validator is active.";
@@ -45,8 +46,8 @@ struct Unfinished {
     tries: usize,
     /// The earliest slot for the next attempt.
     not_before: Slot,
-    /// True if an earlier run stored part of this epoch. That may be more than the beacon nodes can still serve, so only a complete result
-    /// replaces it.
+    /// True if part of this epoch's rewards was stored before the node restarted. The beacon nodes may no longer be able to serve all of
+    /// the stored data, so only a complete result replaces it.
     is_inherited: bool,
 }
 
@@ -282,7 +283,7 @@ impl Collector {
         Ok(true)
     }
 
-    /// Records why an epoch is missing from the history. Logs this at INFO only once, until an epoch completes again.
+    /// Records why an epoch is missing from the earnings history. Only the first of consecutive missing epochs is logged at INFO.
     fn explain(&mut self, epoch: Epoch, unreported: Option<Unreported>, is_notable: bool) {
         let error = unreported.map_or("the response is missing some validators".to_owned(), |unreported| {
             unreported.to_string()

@@ -124,7 +124,7 @@ impl From<Failure> for Error {
     }
 }
 
-/// A serializable error, passed between a node and its keeper.
+/// A serializable error, passed between a node and its keeper, the process that holds the key shares.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, thiserror::Error)]
 #[error("{}", as_text(&explanation.to_string()))]
 pub struct Failure {

@@ -1,4 +1,4 @@
-//! Records the exit signatures that leave the node. A failure to record one never delays the exit.
+//! Records which voluntary exit signatures this node has sent to others. A failure to record one never delays the exit.
 
 use duty::{PartialSet, Signed};
 use reconfiguration::exit_record::{ExitRecord, Holder};

@@ -67,7 +67,7 @@ impl PeerQueues {
         (PeerQueues(senders), stream::select_all(updates))
     }
 
-    /// Queues an update from a peer, or drops it if that peer's queue is full.
+    /// Queues a peer's event for the task that syncs validator registrations. Drops the event if that peer's queue is full.
     pub(crate) fn push(&self, peer: PeerIndex, update: PeerUpdate) {
         if let Some(queue) = self.0.get(usize::from(peer.0)) {
             let _ = queue.try_send(update);

@@ -25,7 +25,7 @@ use self::schedule::Schedule;
 use crate::chain::ChainClient;
 use crate::chain::pace::Pace;
 
-/// The interval in epochs at which a passed readiness test is repeated, if it queries a beacon node.
+/// How many epochs to wait before repeating a successful Gloas readiness test, for tests that query a beacon node.
 const BEACON_NODE_EPOCHS: u64 = 8;
 
 /// The interval in epochs at which a passed readiness test is repeated, for tests that do not query a beacon node.
@@ -125,8 +125,10 @@ async fn watch_beacon_node(chain: &ChainClient, position: usize) {
     repeat(chain, GloasTest::BeaconNode(position), signs, test).await;
 }
 
-/// Runs a Gloas readiness test whenever it is due, in the quiet part of a slot. `signs` returns what the node already knows, without making
-/// a request, about the component under test, such as a beacon node or signer. If that value changes, the test is due immediately.
+/// Runs a Gloas readiness test whenever it is due, in the quiet part of a slot.
+///
+/// `signs` returns the cached state of the tested component, such as a beacon node or signer, and makes no request. If that state changes,
+/// the test is due immediately.
 async fn repeat<S, F>(chain: &ChainClient, test: GloasTest, signs: impl Fn() -> S, run: impl Fn() -> F)
 where
     S: PartialEq,

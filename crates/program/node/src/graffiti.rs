@@ -10,9 +10,11 @@ use crate::Error;
 
 /// Returns each validator's graffiti. The default is the program's name and version.
 ///
-/// If the text has as many comma-separated parts as the lock has validators, each validator gets one, in lock order. If it has fewer parts
-/// and is too long for one block, the first validators get one each and the rest get the default. Otherwise all validators get the whole
-/// text.
+/// `text` may be a comma-separated list:
+///
+/// - With one entry per validator, the entries are assigned in lock order.
+/// - With fewer entries, and more than 32 bytes in total, the first validators get one entry each and the rest get the default.
+/// - Otherwise, every validator gets the whole text.
 pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<GroupKey, Graffiti>, Error> {
     let keys = lock.validators.iter().map(|validator| validator.group_key);
     let default = format!("phalanx/{}", env!("CARGO_PKG_VERSION"));
@@ -34,7 +36,8 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
     keys.zip(texts).map(|(key, text)| Ok((key, bytes(text)?))).collect()
 }
 
-/// Rejects a graffiti text that would be invalid for any number of validators, because one of its parts is too long.
+/// Checks that each comma-separated part of `text` fits into a block's graffiti field. A longer part is invalid however the text is later
+/// divided among the validators.
 pub(crate) fn check(text: &str) -> Result<(), Error> {
     parts(text).try_for_each(|part| bytes(part).map(drop))
 }

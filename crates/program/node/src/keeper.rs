@@ -63,10 +63,11 @@ pub(crate) struct Keeper {
     config: Config,
     /// Cancelled when the operator stops the node.
     stop: CancellationToken,
-    /// A one-time signal that the node has read its files and bound its ports. "Cancelling" the token sends the signal, and aborts nothing.
+    /// Signals that the node has read its files and bound its ports. `run` waits for this signal, and then calls the `prepared` callback
+    /// that it was given.
     ///
-    /// `run` waits for the signal, and then calls its `prepared` callback. If another process holds the ledger, startup is about to fail,
-    /// so the signal is not sent.
+    /// The token is only used as a one-time signal, so cancelling it aborts nothing. It is not cancelled if another process has the
+    /// slashing protection database open, because startup is then about to fail.
     pub(crate) prepared: CancellationToken,
     /// The exit reason that the sandboxed node process has reported: stopped, restart needed, or failed.
     pub(crate) ended: OnceLock<Ended>,
@@ -111,7 +112,7 @@ impl Keeper {
         })
     }
 
-    /// Returns a link to this keeper for a node that runs in the same process.
+    /// Returns a handle through which a node in the same process sends requests to this `Keeper`, the owner of the key shares.
     pub(crate) fn link(self: &Arc<Self>) -> Link {
         let keeper = Arc::clone(self);
         Link::new(move |request| {
@@ -449,7 +450,7 @@ impl Keeper {
         self.opened.get().ok_or_else(|| refused("the slashing DB is not open"))
     }
 
-    /// Returns the cluster lock, from memory or else from disk. Fails if the lock has changed since the start.
+    /// Returns the cluster lock, from memory or else from disk. Fails if the lock has been replaced since the node started.
     fn lock(&self) -> Result<Arc<Lock>, Error> {
         let member = self.member()?;
         let lock = match member.lock.upgrade() {
@@ -464,10 +465,10 @@ impl Keeper {
     }
 }
 
-/// Reads the keystores. Fails if the ledger is missing and must not be created.
+/// Reads the keystores. Fails if the slashing protection database is missing and must not be created.
 ///
-/// A directory that Charon has used has no ledger yet. So at the first start there, this function writes a marker file that permits
-/// creating the ledger. No marker is written if `is_trial` is set.
+/// A directory that Charon has used has no such database. At the first start there, this function writes a marker file that permits
+/// creating one. `is_trial` means that the caller only tests whether the node could start, so no marker is written.
 pub(crate) fn read_files(
     config: &Config,
     shares: &[(GroupKey, ShareKey)],

@@ -1,6 +1,7 @@
-//! Imports missing keystores into the validator client or remote signer through its keymanager API: the current lock's at each start, and
-//! the next lock's as soon as there is one. This also covers a joining operator, a restored node, and a node that was offline during a
-//! change.
+//! Imports missing keystores into the validator client or remote signer through its keymanager API.
+//!
+//! The current keystores are imported at each start. After a cluster change, the new keystores are imported as soon as the new cluster lock
+//! exists. This also covers a joining operator, a restored node, and a node that was offline during a change.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -48,8 +48,8 @@ pub(crate) async fn release_each_slot(host: net::Host, clock: Clock, spec: Arc<S
 /// Returns free heap pages to the system once a minute. Runs in the keeper (the parent process that holds the key shares) when the node is
 /// sandboxed.
 ///
-/// Reading the cluster lock at startup leaves many free pages, as do the growing slashing protection records. The keeper's heap is too
-/// small for this to delay a signature.
+/// Free pages accumulate when the cluster lock is read at startup, and as the slashing protection records grow. The keeper's heap is small,
+/// so releasing them does not delay a signature.
 pub(crate) async fn release_each_minute() -> std::convert::Infallible {
     loop {
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;

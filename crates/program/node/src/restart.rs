@@ -1,8 +1,8 @@
 //! Restarts that the node requests itself, because something that it read at startup has changed: the chain's fork schedule, the system
-//! time, the cluster lock, or whether the node may be confined.
+//! time, the cluster lock, or whether the node may run in the sandbox.
 //!
-//! Every signature depends on these, so restarting is the safe response. The new process queries its peers for watermarks, and does not
-//! vote in consensus instances that were already running.
+//! Every signature depends on these, so restarting is the safe response. The new process asks its peers for the highest epochs and slots
+//! that they have seen it sign. It does not vote in consensus instances that were already running.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -16,7 +16,7 @@ pub enum RestartReason {
     Clock,
     /// A main (non-fallback) beacon node reports a changed fork schedule, for example after an upgrade.
     Forks,
-    /// The cluster has changed, and the node continues with its next lock.
+    /// A cluster change has produced a new cluster lock, and the node must load it.
     NextLock,
     /// A confined node has to leave the sandbox for a ceremony, or an unconfined one can be confined again.
     Confinement,

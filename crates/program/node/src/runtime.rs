@@ -63,9 +63,10 @@ pub(crate) struct Components {
     pub(crate) data: DataDirectory,
     /// The slot in which the new key shares start signing. Only set on the first start with those shares.
     pub(crate) new_shares_begin: Option<eth::Slot>,
-    /// Passes the watermarks of the peers' signatures to the task that stores them.
+    /// Passes the highest epochs and slots that each peer has been seen to sign to the task that stores them.
     pub(crate) peer_watermarks: watch::Sender<parking_lot::Mutex<PeerMemory>>,
-    /// The brake's state. Initially holds the record from disk, then passes the engine's updates on to be stored.
+    /// The state of the brake, which halts signing after a validator is slashed. Initially holds the record from disk, then passes the
+    /// engine's updates on to be stored.
     pub(crate) brake: watch::Sender<duty::BrakeRecord>,
     pub(crate) recorder: Option<Recorder>,
     pub(crate) keys: Arc<KeyTable>,
@@ -88,7 +89,8 @@ pub(crate) struct Runtime {
     /// The response channel for each pending validator client request.
     waiting: BTreeMap<RequestId, oneshot::Sender<ClientResponse>>,
     next_request: u64,
-    /// The peer's watermark query that the engine is currently handling.
+    /// The query that the engine is currently handling, in which a peer asks for the highest epochs and slots that this node has seen it
+    /// sign.
     query: Option<(WatermarkQueryId, net::WatermarkResponder)>,
     next_query: u64,
     /// When the runtime was created.
@@ -112,10 +114,10 @@ pub(crate) struct Runtime {
     leaving_peers: BTreeSet<qbft::PeerIndex>,
     /// Partial exits from before the restart. They are submitted when the validators on the chain are known.
     stored_exits: Vec<SignedVoluntaryExit>,
-    /// The cluster's agreed priorities as last logged, kept so that only changes are logged.
+    /// The versions, protocols and block types that the cluster has negotiated, as last logged. Kept so that only changes are logged.
     common: Option<priorities::Common>,
-    /// The head that the engine switched to in the current step. If it is the decided block of a pending proposal, the engine is notified
-    /// after the step that the block was published.
+    /// The head that the engine switched to in the current step. After the step, the runtime checks whether this head is the agreed block
+    /// of a pending proposal. If so, it sends the engine a `Published` input.
     followed: Option<duty::Head>,
     published: telemetry::event_log::PublishedLog,
 }
@@ -155,8 +157,8 @@ impl Runtime {
         self.result_sender.clone()
     }
 
-    /// Runs the event loop until shutdown, or until the network host stops. Once `leave` is cancelled, shuts down as soon as the engine may
-    /// stop.
+    /// Runs the event loop until `shutdown` is cancelled or the network host stops. Cancelling `leave` requests a graceful shutdown, which
+    /// waits until no block proposal is in progress.
     pub(crate) async fn run(
         mut self,
         mut requests: mpsc::Receiver<EngineRequest>,

@@ -237,8 +237,10 @@ impl Drop for OwnSigning {
 }
 
 /// The built-in validator client's read-only view of the slashing protection database. It only permits signing messages that the engine has
-/// already recorded there, so the client cannot sign anything that the engine has withheld. The client's requests record nothing, so if a
-/// lagging beacon node reports the wrong attesters for a slot, those validators can still attest in their correct slot.
+/// already recorded there, so the client cannot sign anything that the engine has withheld.
+///
+/// The client's requests record nothing. This matters when a lagging beacon node assigns validators to the wrong slot: a record would stop
+/// them from attesting in the correct one.
 #[derive(Debug)]
 struct ClientPermits {
     ledger: CustodyHandle,

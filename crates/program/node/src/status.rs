@@ -25,7 +25,7 @@ use signer::Assignment;
 /// The observed state of a running node, shared by its components and read by monitoring.
 pub(crate) struct Status {
     pub(crate) observations: Arc<Mutex<Observations>>,
-    /// Observations of recent rewarded duties, kept until their rewards are known.
+    /// What this node has observed about its recent duties that earn rewards. An entry is kept until the amount of the reward is known.
     pub(crate) journal: Journal,
     pub(crate) earnings: Arc<Latest>,
     chain_validators: Mutex<Arc<Vec<Validator>>>,

@@ -366,7 +366,7 @@ pub(super) enum Recorded {
     Permit(Duty, Vec<GroupKey>),
 }
 
-/// Decodes the full block for a value that contains it in blinded form.
+/// Decodes the recorded full block that belongs to `value`, a consensus value that holds the same block in blinded form.
 fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Arc<Proposal>, String> {
     let Content::Proposer { proposal, .. } = &value.content else {
         return Err("a block is attached to a value that is not a block".to_owned());

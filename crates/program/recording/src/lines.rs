@@ -27,7 +27,7 @@ pub struct Lines {
 enum Unpacker {
     /// Nothing has been read yet. The first byte identifies the format.
     Unknown,
-    /// Format 2 is plain text.
+    /// The recording is uncompressed text, as in version 2 of the recording format.
     Plain,
     Zstd(Decoder<'static>),
 }

@@ -10,8 +10,8 @@ use duty::Time;
 use qbft::PeerIndex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The maximum number of bytes from one source that may be queued for the writer. This is also a peer's burst limit, enough for three
-/// messages with the largest blocks.
+/// The maximum number of bytes of inputs from one source, such as a peer, that may wait to be written to the recording. This is also a
+/// peer's burst limit, enough for three messages with the largest blocks.
 pub(super) const WAITING_BYTES: usize = 32 << 20;
 
 /// The sustained rate at which one peer's inputs are recorded, in bytes per slot.

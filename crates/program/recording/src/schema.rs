@@ -26,14 +26,14 @@ pub(super) struct Header {
     pub(super) takes_builders: bool,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) min_bid_gwei: u64,
-    /// Whether the engine trusted its slashing protection database without first checking it with its peers. This is true for a recording
-    /// file that began after the node's startup, since the engine had already made that check.
+    /// Whether the engine may skip the rollback check, in which peers confirm that its slashing protection database is up to date. True for
+    /// a recording file that began after the node's startup, because the check had already passed.
     #[serde(default)]
     pub(super) trusts_ledger: bool,
     /// The length in epochs of a doppelganger check that had not finished when the file was started.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) doppelganger_epochs: u64,
-    /// Whether the doppelganger check follows a restore from a backup.
+    /// Whether the doppelganger check runs because the node was restored from a backup.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_restored: bool,
     /// The newest protocol that the engine supports. This field and `needs_full_blocks` are missing in recordings from before the fast
@@ -185,8 +185,11 @@ pub(crate) enum Line {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         committed_by_parent: Option<eth::Hash32>,
     },
-    /// Wraps an input with its source. Used for an input from any beacon node but the first, a failed request that identifies its beacon
-    /// node, or a consensus message delivered by a peer other than its signer.
+    /// Wraps an input with its source. Used for:
+    ///
+    /// - an input from a beacon node other than the first;
+    /// - a failed request that identifies its beacon node;
+    /// - a consensus message delivered by a peer other than its signer.
     From {
         source: u8,
         input: Box<Line>,
@@ -199,7 +202,7 @@ pub(crate) enum Line {
     FetchFailed(DutyName),
     /// The head slot that a healthy, synced beacon node reported in its sync status.
     HeadSlot(Slot),
-    /// A beacon node's sync status that reports that it is syncing or has no working execution client.
+    /// The sync status of a beacon node that is syncing or has no working execution client.
     SyncStatus {
         head_slot: Slot,
         #[serde(default, skip_serializing_if = "is_false")]
@@ -225,14 +228,15 @@ pub(crate) enum Line {
         duty: DutyName,
         block: Root,
         known: bool,
-        /// Set instead of `known` for a block that is not verified yet. This field and `of_slot` are missing in older recordings.
+        /// True if the beacon node has the block but has only imported it optimistically. `known` is then false. Older recordings lack this
+        /// field and `of_slot`.
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
         /// Whether the checked block is from the duty's own slot. Only applies if the beacon node knows the block.
         #[serde(default, skip_serializing_if = "is_false")]
         of_slot: bool,
-        /// For a proposed block's parent: how many verified blocks the chain has between it and the duty's slot, up to a cap. This field
-        /// and `checkpoint` are copied from [`duty::BlockPosition`].
+        /// The number of verified blocks after `block` and before the duty's slot, up to a cap. Only applies if `block` is the parent of a
+        /// proposed block. This field and `checkpoint` are copied from [`duty::BlockPosition`].
         #[serde(default, skip_serializing_if = "is_zero")]
         later_blocks: u8,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -246,8 +250,8 @@ pub(crate) enum Line {
     },
     /// A consensus message in Charon's encoding, which embeds all values that the message refers to.
     Consensus(Bytes),
-    /// A consensus message that Charon's encoding cannot represent. Stored in the fast protocol's encoding, with the values that came with
-    /// it.
+    /// A consensus message that Charon's encoding cannot represent, stored in Phalanx's own wire format. `values` holds the proposed
+    /// values, such as blocks, that were attached to the message.
     Vote {
         vote: Bytes,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -281,8 +285,8 @@ pub(crate) enum Line {
     PeerClock {
         peer: u8,
         ahead_ns: i64,
-        /// The clock sample's margin of error. This field and `wall_ahead_ns` are missing in older recordings, which add the margin to
-        /// `ahead_ns`.
+        /// The margin of error of `ahead_ns`, the measured offset of the peer's clock. Older recordings lack this field and
+        /// `wall_ahead_ns`, and include the margin in `ahead_ns`.
         #[serde(default, skip_serializing_if = "is_zero")]
         doubt_ns: i64,
         #[serde(default, skip_serializing_if = "is_zero")]

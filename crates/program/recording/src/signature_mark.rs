@@ -15,7 +15,7 @@ pub(super) fn mark(signature: &SignatureBytes) -> [u8; MARK] {
     *hash.first_chunk().expect("a hash has 32 bytes")
 }
 
-/// Pads a signature's mark (its truncated hash) into the placeholder signature that the engine sees in a replay.
+/// Builds the placeholder signature that the engine sees in a replay: `mark`, the real signature's truncated hash, followed by zeros.
 pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
     let mut bytes = [0; 96];
     bytes[..MARK].copy_from_slice(&mark);
@@ -23,7 +23,9 @@ pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
 }
 
 /// Replaces the signatures in the local validator client's attestations and sync committee messages with their 8-byte hashes (marks).
-/// Selection proofs and RANDAO reveals stay whole, because later submissions may contain them.
+///
+/// Selection proofs and RANDAO reveals stay whole. Later submissions, such as aggregates and blocks, may embed these signatures, and the
+/// copies must still match in a replay.
 pub(super) fn mark_own(submission: &mut Submission) {
     match submission {
         Submission::Attestations(items) => {

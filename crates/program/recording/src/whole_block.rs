@@ -1,7 +1,7 @@
-//! Records the full block behind a blinded one, without its blobs and their proofs.
+//! Records the full version of a blinded block, but omits its blobs and blob proofs.
 //!
-//! The engine never reads those, and compressing megabytes would use up a CPU just as the block is being signed and published. They come
-//! last in the block's SSZ, so a replay fills them in with zeros.
+//! The engine never reads blobs or blob proofs, and compressing megabytes would use up a CPU just as the block is being signed and
+//! published. The omitted parts come last in the block's SSZ, so a replay fills them in with zeros.
 
 use eth::{Fork, Proposal};
 

@@ -37,15 +37,18 @@ const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the writer waits for more inputs to batch up. Waking for each input would take CPU time from the duty that it belongs to.
 const GATHERING: Duration = Duration::from_millis(250);
 
-/// The zstd compression level. Higher levels gain nothing, because the lines consist of signatures and widely spaced repeats.
+/// The zstd compression level. Higher levels gain nothing, because a recording consists of incompressible signatures and of data that
+/// repeats far apart.
 const LEVEL: i32 = 1;
 
 /// The base-2 logarithm of the compression window's size in bytes. The writer and the reader each need that much memory. Most inputs repeat
 /// within a slot, because all peers send the same values.
 const WINDOW_LOG: u32 = 22;
 
-/// The minimum length in bytes of a large line, meaning one that holds a block with blobs or many transactions. A few large lines fill the
-/// whole compression window. Without them, a small cluster takes hours to fill it.
+/// The size in bytes from which a line counts as large, as when it holds a block with blobs or many transactions.
+///
+/// A few large lines fill the compression window, which a small cluster otherwise takes hours to do. So the writer starts a new zstd frame
+/// after large lines, to free that memory.
 const LARGE_LINE: usize = 512 << 10;
 
 /// The recorder's settings, and the engine configuration that it writes to each file's header.
@@ -62,14 +65,13 @@ pub struct RecorderConfig {
     pub takes_builders: bool,
     /// The minimum builder bid, in Gwei.
     pub min_bid_gwei: u64,
-    /// Whether the engine trusts its ledger from the start.
+    /// Whether the engine signs without first confirming with its peers that its slashing protection database is up to date.
     pub trusts_ledger: bool,
     /// The length of the engine's doppelganger check in epochs, or zero for none.
     pub doppelganger_epochs: u64,
     /// Whether the doppelganger check follows a restore from a backup.
     pub is_restored: bool,
-    /// The engine's consensus rules. Only the protocol and whether full blocks are needed are recorded, since the other rules are not
-    /// configurable.
+    /// The engine's consensus rules. The recording stores only the two configurable ones: the protocol, and whether full blocks are needed.
     pub rules: ConsensusRules,
     /// The roles and agreement rules of this node's beacon nodes.
     pub beacon_nodes: BeaconRules,
@@ -96,7 +98,7 @@ enum Message {
         at: Time,
         next_job: u64,
         input: InputCopy,
-        /// The input's reservation in its source's quota, released once the input is written.
+        /// This input's share of the limit on queued bytes from its source, such as a peer. Released once the input is written.
         waiting: OwnedSemaphorePermit,
     },
     /// Write the inputs so far to the file.
@@ -172,8 +174,11 @@ fn begin_frame(file: File) -> io::Result<Encoder<'static, File>> {
 }
 
 impl Open {
-    /// Writes a line. First starts a new zstd frame if a slot has passed since the last large line, which frees the compression window's
-    /// memory. By then no peer will send that line's block again, so keeping it in the window would not help compression.
+    /// Writes a line. If a slot has passed since the last line of at least `LARGE_LINE` bytes, first starts a new zstd frame to free the
+    /// compression window's memory.
+    ///
+    /// Such a large line holds a block. After a slot no peer will send that block again, so keeping it in the window would not help
+    /// compression.
     fn write(&mut self, line: &str, at: Time, slot_ns: i64) -> io::Result<()> {
         if self.large_line_at.take_if(|large| at.0 - large.0 >= slot_ns).is_some() {
             self.output.do_finish()?;

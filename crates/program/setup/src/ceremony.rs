@@ -87,7 +87,8 @@ pub struct Options {
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
     /// Another operator's copy of the finished lock. Used if this node missed the end of the ceremony and its peers have left.
     pub finished_lock: Option<Lock>,
-    /// The slashing ledger of this node's old shares, which expire when the new ones begin.
+    /// Access to the slashing protection database of this node's old key shares. The ceremony records there the last epoch in which the old
+    /// shares may sign, so that old and new shares never overlap.
     pub ledger: Option<LedgerControl>,
     /// A running cluster's fee recipient overrides, which are carried over to the output directory.
     pub fee_files: Option<FeeFiles>,
@@ -101,8 +102,8 @@ pub struct Options {
 pub struct InSubprotocol {
     /// The subprotocol, which is named by [`subprotocol_name`].
     pub subprotocol: net::Subprotocol,
-    /// Cancelling this token aborts the ceremony, and removes the old key shares' expiry from the slashing protection database. This only
-    /// applies until this node has signed the new lock.
+    /// Cancelling this token aborts the ceremony. The old key shares then stay valid: their last epoch is removed from the slashing
+    /// protection database. Cancelling has no effect once this node has signed the new lock.
     pub call_off: CancellationToken,
 }
 
@@ -148,7 +149,7 @@ pub enum Progress {
     },
     /// This node was stopped after it stored its key shares. Other operators may still need it to be online.
     LeftEarly,
-    /// The output directory may be missing a fee recipient change. The text gives the cause and the fix.
+    /// The cluster's latest fee recipients may not have been carried over to the output directory. The text gives the cause and the fix.
     FeesInDoubt(String),
     /// A peer has aborted. This node continues, because it has signed the lock and another operator may have the finished lock.
     GaveUp {

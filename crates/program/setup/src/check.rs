@@ -41,7 +41,7 @@ pub struct Config {
     pub beacon_node_endpoints: Vec<Url>,
     /// Beacon nodes to use when the primary ones fail. They are not trusted for the chain's constants and forks.
     pub fallback_beacon_node_endpoints: Vec<Url>,
-    /// Beacon nodes with a rate limit.
+    /// Rate-limited beacon nodes, used only when no other one is healthy.
     pub spare_beacon_node_endpoints: Vec<Url>,
     /// HTTP headers to send to beacon nodes.
     pub beacon_node_headers: Vec<(String, String)>,

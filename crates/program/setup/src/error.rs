@@ -35,9 +35,9 @@ pub enum Error {
         /// The peers at fault, and the cause.
         why: String,
     },
-    /// A ceremony failed after other operators may have got their keys.
+    /// The key ceremony failed on this node, but other operators may already have completed it and stored their new key shares.
     CeremonyUnsettled {
-        /// The peers at fault, and the cause.
+        /// A message that says why the ceremony failed, and which peers are at fault.
         why: String,
         /// The path of this node's journal. Without the journal, the node's new shares are lost.
         journal: PathBuf,

@@ -122,7 +122,8 @@ impl BuilderKeys {
         registered.map_or(without_response, BuilderKeys::Registered)
     }
 
-    /// Returns the readiness gap if one of `builder`'s keys is inactive, or if the keys could not be checked.
+    /// Returns the problem to report in the Gloas readiness check if one of `builder`'s keys is inactive, or if the keys could not be
+    /// checked.
     pub fn gap(&self, builder: &Builder) -> Option<Gap> {
         if builder.keys.is_empty() {
             return None;

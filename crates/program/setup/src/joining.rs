@@ -71,7 +71,7 @@ pub struct Connection {
 /// The cluster definition that all operators agreed on, with the network details needed to start the ceremony.
 #[derive(Clone, Debug)]
 pub struct AgreedDefinition {
-    /// The definition, with the records of all nodes.
+    /// The cluster definition, including every node's ENR.
     pub definition: Definition,
     /// The chain.
     pub network: Network,
@@ -95,7 +95,7 @@ pub enum Progress {
     Missing(Vec<OperatorName>),
     /// These operators have not confirmed yet.
     Unconfirmed(Vec<OperatorName>),
-    /// This node waits for the others until this time, in Unix seconds.
+    /// The deadline for the other operators to join and confirm, in Unix seconds.
     Until(u64),
     /// Advice on what to do if the others cannot reach the creator's node.
     Advice(String),
@@ -113,8 +113,8 @@ pub trait Operator: Send {
     /// Returns the reason if this machine cannot run a node on the cluster's chain. An invitee checks this before it joins.
     fn objection(&self, network: &Network) -> Option<String>;
 
-    /// Prompts the operator to confirm `definition`, and returns a receiver for the decision. If the sender is dropped, the node stops
-    /// undecided.
+    /// Prompts the operator to confirm `definition`, and returns a channel that delivers the decision. If the channel closes without a
+    /// decision, setup stops without accepting or declining.
     fn confirm(&mut self, definition: &Definition) -> oneshot::Receiver<bool>;
 }
 

@@ -81,10 +81,10 @@ pub fn validator_warnings(chain: Version, validators: &[ValidatorAddresses]) -> 
     [warnings(chain, of_validators(validators)), lido::fee_warnings(chain, pairs)].concat()
 }
 
-/// Runs [`check_validators`] on all validators of a new cluster.
+/// Runs [`check_validators`] on all validators of a new cluster, to detect addresses from which funds can never be recovered.
 ///
 /// # Errors
-/// An address burns money, and the chain is mainnet.
+/// The cluster uses such a burn address, and the chain is mainnet.
 pub fn check_cluster(definition: &Definition) -> Result<Vec<String>, Burned> {
     check_validators(definition.fork_version, addresses(definition))
 }

@@ -66,16 +66,17 @@ impl ClusterView {
         self.peers.iter().enumerate().map(state).collect()
     }
 
-    /// Returns true if the queried node has diagnosed the node at `position` as failing. A node's own report may be a minute old, and
-    /// Charon sends none.
+    /// Returns true if the node that supplied this view considers the node at `position` to be failing. This complements the failing node's
+    /// own report, which may be a minute old, and which Charon does not send.
     fn has_failed(&self, position: usize) -> bool {
         use status::NodeState::{BeaconNodeFailing, NotSigning, Silent, Unable};
         matches!(self.diagnosed.get(position), Some(Silent | Unable | BeaconNodeFailing | NotSigning))
     }
 
-    /// Returns the operators whose nodes have not switched to the queried node's cluster lock yet, or `None` if there are none. Nodes
-    /// switch one at a time, each in its own epoch. Also returns the Unix time by which each of these nodes will have reached its next such
-    /// epoch.
+    /// Returns the operators whose nodes have not yet switched to the queried node's cluster lock, or `None` if there are none.
+    ///
+    /// Nodes take turns to switch, one per epoch. The second value is the Unix time by which all of these nodes will have reached their
+    /// next turn.
     pub fn switching(&self) -> Option<(Vec<OperatorName>, u64)> {
         let positions =
             (0..=u8::MAX).zip(&self.peers).filter(|(_, peer)| peer.is_switching).map(|(at, _)| at);
@@ -150,7 +151,8 @@ impl ClusterView {
         Ok((Some(observed), None))
     }
 
-    /// Returns the current slot from this machine's clock and the running node's constants, so no beacon node can influence it.
+    /// Returns the current slot. It is computed from this machine's clock, with the genesis time and slot duration that the Phalanx node
+    /// reported, so no beacon node can influence it.
     fn present(&self) -> Slot {
         let since_genesis_ms = Clock::new(self.genesis_time).now().0 / 1_000_000;
         Slot(u64::try_from(since_genesis_ms).unwrap_or(0) / self.slot_ms)

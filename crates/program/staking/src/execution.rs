@@ -90,7 +90,8 @@ fn call(digest: &[u8; 32], signature: &[u8]) -> Vec<u8> {
     call
 }
 
-/// Returns true if the call's result is the selector padded with zeros to a word, which means that the signature is valid.
+/// Returns true if `word`, the result of a contract's `isValidSignature` call, means that the signature is valid. That result is the
+/// function's 4-byte selector, padded with zeros to 32 bytes.
 fn is_agreement(word: &str) -> bool {
     const_hex::decode(word)
         .is_ok_and(|word| word.len() == WORD && word[..4] == SELECTOR && word[4..] == [0; 28])

@@ -1,5 +1,6 @@
-//! The two files that remember failures. The node writes each component's latest attempt to one, and the operator's command writes the
-//! slots with dismissed failures to the other, so neither writer overwrites the other. No duty depends on either file.
+//! Stores failures across restarts, in two files. The node writes the latest result of each component, such as a beacon node or signer, to
+//! one file. `phalanx status --dismiss` writes the slots whose failures the operator has acknowledged to the other. So neither writer
+//! overwrites the other. No duty depends on either file.
 
 use std::collections::BTreeSet;
 
@@ -13,15 +14,15 @@ use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names}
 /// The size limit for each file. A node writes about 20 KiB.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The maximum number of slots in the file of failures that the operator has dismissed. The node also marks each failure as dismissed in
-/// its own record.
+/// The maximum number of slots kept in the file that lists which failures the operator has dismissed. Older slots can be dropped, because
+/// the node also marks each failure as dismissed in its own file.
 const MOST_SLOTS: usize = 1_024;
 
 /// The files are world-readable, because the operator's command and the node may run as different users.
 const MODE: u32 = 0o644;
 
-/// Reads the stored result of each component's latest attempt at its work, such as a beacon node's at building a block. Skips entries that
-/// only another release can parse.
+/// Reads the latest stored result for each component and task, such as whether a beacon node could build a block. Skips entries that only
+/// another release can parse.
 ///
 /// # Errors
 /// The file exists, but cannot be read or is not a JSON list.
@@ -29,7 +30,7 @@ pub fn read<T: DeserializeOwned>(data: &DataDirectory) -> Result<Vec<T>, Error> 
     read_list(data, names::ATTEMPTS)
 }
 
-/// Replaces the stored result of each component's latest attempt at its work, such as a beacon node's at building a block.
+/// Stores the latest result for each component and task, such as whether a beacon node could build a block. Replaces the earlier results.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -69,8 +69,10 @@ fn file_lists_lock(data: &DataDirectory, file_name: &str, lock_hash: Root) -> Op
     Some(String::from_utf8_lossy(&content).split_whitespace().any(|hash| hash == lock_hash.to_string()))
 }
 
-/// Marks a node as restored, so that it waits until it is sure that it may sign. An older release ignores the restore marker. So this
-/// function also writes the doppelganger marker, which makes an older release wait too.
+/// Writes the marker file which shows that the node was restored from a backup. The node then does not sign until it has passed its safety
+/// checks.
+///
+/// Older releases ignore that file. So this function also writes the marker for a doppelganger check, which makes them wait too.
 ///
 /// # Errors
 /// The markers cannot be written.

@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The size limit for each of the brake's files. It is enough for more than a million validators.
+/// The size limit for the list of slashed validators, and for the list of acknowledged slashings. It is enough for more than a million
+/// validators.
 const MAX_BYTES: usize = 16 << 20;
 
 /// The operator's command and the node may run as different users. So the files are world-readable.

@@ -1,7 +1,7 @@
-//! Stores the builder requests that the cluster has signed (Gloas).
+//! Stores the signed authorizations with which the cluster's proposers request bids from builders (Gloas).
 //!
-//! The nodes sign these requests in advance, and never for a slot that has started. Without the file, the first block after a restart or a
-//! lock switch would get no bids from the listed builders. The signatures are the validators' own, so they stay valid with new key shares.
+//! The nodes sign them in advance, and never for a slot that has started. Without the file, the first block after a restart or a cluster
+//! change would get no bids from the listed builders. The signatures are the validators' own, so they stay valid with new key shares.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ pub struct BuilderRequestStore(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    /// The requests, keyed by slot and by the data that identifies the builder.
+    /// The signed authorizations for requesting bids, keyed by slot and by the builder's authentication data (`Builder::data`).
     requests: Mutex<BTreeMap<(Slot, Vec<u8>), SignedBuilderRequestAuth>>,
     /// The path of the file, if there is one. The mutex is held while the file is written.
     file: Mutex<Option<PathBuf>>,

@@ -175,7 +175,7 @@ pub fn parse(json: &[u8], network: Version) -> Result<KnownChain, String> {
     Ok(KnownChain { spec, settled: settled_epoch, announcements })
 }
 
-/// Logs that the file could not be written.
+/// Logs that `chain.json`, which caches the chain's constants and fork schedule, could not be written.
 pub fn warn_of_disk(error: &dyn std::fmt::Display) {
     tracing::warn!(topic = "app", %error, "Failed to save the fork schedule, will fetch it again on the next start");
 }

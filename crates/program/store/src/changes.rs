@@ -18,19 +18,21 @@ use reconfiguration::{Body, Id, Kind, Rejection, SignedMessage, SuggestionPool};
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, names, replacement_proofs};
 
-/// The name suffix of a *consent file*. This file shows that the operator has approved a suggestion on this machine. If the change needs
-/// the operator's partial signatures, the file also holds these signatures until enough operators have approved.
+/// The name suffix of a *consent file*, which shows that the operator has approved a suggested cluster change on this machine. If the
+/// change needs the operator's partial signatures, the file also holds them until enough operators have approved.
 const CONSENT: &str = "consent.json";
 
 /// The name suffix of the marker file which shows that this node has executed a suggestion.
 const DONE: &str = "done.json";
 
-/// The name suffix of the marker file for a suggestion that can no longer take effect. Release 0.6.0 skips it as a corrupt message.
+/// The name suffix of the marker file for a suggested cluster change that can no longer take effect. Release 0.6.0 does not know this
+/// suffix: it tries to parse the file as a signed message, and skips it.
 const OVERTAKEN: &str = "overtaken.json";
 
-/// A suggestion pool, together with the files that store it.
+/// The suggested cluster changes and the operators' signed messages about them, both in memory and on disk.
 pub struct StoredPool {
-    /// The in-memory pool. Every signed message that its methods return must be passed to [`StoredPool::store`].
+    /// The in-memory state of the suggested cluster changes. If a `SuggestionPool` method returns a signed message, the caller must pass
+    /// that message to [`StoredPool::store`].
     pub pool: SuggestionPool,
     directory: PathBuf,
     /// The names of the files whose content the pool has accepted or permanently rejected. These files are not read again.
@@ -43,7 +45,7 @@ pub struct StoredPool {
 #[derive(Debug)]
 pub struct Claim(#[allow(dead_code, reason = "closing the file ends the claim")] File);
 
-/// Returns the directory with the suggestions for the lock with this hash.
+/// Returns the directory that stores the suggested changes to the cluster whose lock has this hash.
 pub fn directory_of(data: &DataDirectory, lock_hash: eth::Root) -> PathBuf {
     data.path(names::CHANGES).join(Id(lock_hash).hex())
 }
@@ -71,7 +73,8 @@ impl StoredPool {
         Ok(stored)
     }
 
-    /// Returns the directory with the suggestions for this lock. It is deleted when the node switches to another lock.
+    /// Returns the directory that stores the suggested cluster changes. It belongs to one cluster lock, and is deleted when the node
+    /// switches to another lock.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -122,8 +125,10 @@ impl StoredPool {
         read_result
     }
 
-    /// Withdraws this operator's consent if `name` is its decline file and the content is corrupt. The file name alone must suffice,
-    /// because the decline may not have reached any peer yet.
+    /// Handles a corrupt file in which this operator declined a suggested cluster change, by withdrawing any approval of that change. Does
+    /// nothing if `name` is another file, or if the content is intact.
+    ///
+    /// The file name alone counts as a decline. The decline may not have reached any peer yet, so there may be no other copy of it.
     fn heed_damaged_decline(&mut self, name: &str, content: Option<&SignedMessage>) {
         let Some((id, ending)) = parse_file_name(name) else { return };
         if ending != format!("decline-{}.json", self.pool.me().0) {
@@ -146,8 +151,8 @@ impl StoredPool {
             && self.declined.contains(&message.id())
     }
 
-    /// Loads the marker files in `file_names` into the pool. Each marker means either that the operator has approved a suggestion, or that
-    /// the node has executed or closed one.
+    /// Updates `self.pool` from the marker files in `file_names`. A marker shows that the operator has approved a suggested cluster change,
+    /// or that the node has executed or closed one.
     fn load_markers(&mut self, file_names: &[String]) {
         for name in file_names {
             let Some((id, ending)) = parse_file_name(name) else { continue };
@@ -183,7 +188,8 @@ impl StoredPool {
         }
     }
 
-    /// Locks the directory of suggestions, and then loads any new files. Waits if another process has locked the directory.
+    /// Takes a file lock on the directory of suggested cluster changes, and then loads any new files. Waits if another process holds the
+    /// lock.
     ///
     /// # Errors
     /// The directory cannot be created or read.
@@ -242,11 +248,11 @@ impl StoredPool {
         self.store(approval)
     }
 
-    /// Reads the partial signatures that the operator made when approving a suggestion. The signatures stay in the consent file until
-    /// enough operators have approved.
+    /// Reads the partial signatures that the operator made when approving the suggested cluster change `id`. They stay in the file that
+    /// records the approval until enough operators have approved.
     ///
     /// # Errors
-    /// The consent file is missing or damaged.
+    /// That file is missing or damaged.
     pub fn held_signatures(&self, id: Id) -> Result<Vec<SignatureBytes>, Error> {
         let name = format!("{}.{CONSENT}", id.hex());
         let invalid = |error: serde_json::Error| Error::Invalid {
@@ -257,7 +263,8 @@ impl StoredPool {
         serde_json::from_slice(&self.read(&name)?).map_err(invalid)
     }
 
-    /// Deletes the consent file of a closed suggestion. That file holds the operator's partial signatures, and records the approval.
+    /// Deletes the file with this operator's approval and partial signatures for `id`, a suggested cluster change that is no longer
+    /// pending.
     pub fn drop_held_signatures(&mut self, id: Id) {
         let name = format!("{}.{CONSENT}", id.hex());
         self.pool.drop_consent(id);
@@ -306,7 +313,7 @@ impl StoredPool {
         }
     }
 
-    /// Whether this suggestion's file has been read and rejected, and will not be retried.
+    /// Whether the suggested cluster change `id` was read from disk and permanently rejected by `self.pool`. Its file is not read again.
     fn is_finally_refused(&self, id: Id) -> bool {
         let prefix = format!("{}.suggestion-", id.hex());
         // Find the first handled file with this prefix; the set is sorted.
@@ -346,7 +353,7 @@ impl StoredPool {
         Ok(())
     }
 
-    /// Opens the directory of this lock's suggestions. First creates that directory and its parent, if they are missing.
+    /// Opens the directory that stores the suggested cluster changes. First creates that directory and its parent, if they are missing.
     fn open_directory(&self) -> Result<File, Error> {
         let parent_and_directory = [self.directory.parent(), Some(&self.directory)];
         for path in parent_and_directory.into_iter().flatten() {

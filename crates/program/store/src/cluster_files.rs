@@ -55,8 +55,10 @@ pub struct Membership {
     pub share: bls::ShareIndex,
     pub(crate) lock_file: PathBuf,
     keys: Arc<KeyTable>,
-    /// The marker which says that the lock has been verified. Write it only after the builder registrations are verified too. `None` if the
-    /// marker already exists, or if verification is skipped.
+    /// A marker file, not yet written, that records that the cluster lock is valid. It must not be written until the lock's builder
+    /// registrations have been verified too, which is a separate step.
+    ///
+    /// `None` if the marker already exists, or if verification is skipped.
     pub(crate) marker_to_write: Option<VerifiedMarker>,
 }
 

@@ -97,14 +97,14 @@ pub enum Error {
     /// Without the rename, the file would look new at every start. If the ledger were lost, the node would silently rebuild it from this
     /// outdated file. So the file is not imported at all.
     Unmarkable {
-        /// The path of the ledger.
+        /// The path of the slashing protection database into which the signing history would be imported.
         path: PathBuf,
         /// The path of the file with the signing history.
         declaration: PathBuf,
         /// Why the file cannot be renamed to mark it as imported.
         cause: io::Error,
     },
-    /// The declared signing history was imported, but its file cannot be renamed to mark it as imported.
+    /// A signing history file (EIP-3076) was imported into the slashing protection database, but cannot be renamed to mark it as imported.
     Marking {
         /// The path of the file with the signing history.
         path: PathBuf,
@@ -118,12 +118,12 @@ pub enum Error {
     },
     /// The operator interrupted the command while it was writing a directory.
     Stopped {
-        /// The directory.
+        /// The output directory that was being written when the command was interrupted.
         path: PathBuf,
     },
     /// A killed process left a temporary draft directory behind. It may contain secret keys.
     Leftover {
-        /// The draft directory.
+        /// The temporary directory in which the killed process was staging its output.
         path: PathBuf,
     },
     /// The slashing ledger cannot be opened.
@@ -143,7 +143,8 @@ pub enum Error {
         /// The cause, and what to do.
         why: Explanation,
     },
-    /// A key ceremony cannot use the slashing protection database, where it records when the old key shares expire.
+    /// A key ceremony cannot use the slashing protection database. It needs the database to record the last epoch in which the key shares
+    /// that it replaces may sign.
     LedgerControl {
         /// The path of the ledger.
         ledger: PathBuf,

@@ -14,8 +14,8 @@ pub const MAX_BYTES: usize = 16 << 20;
 
 const WHAT: &str = "the exit record";
 
-/// Two tasks of a node write the file, and neither may undo the other's additions. So a task holds this mutex while it reads, extends and
-/// rewrites the file.
+/// Serializes updates to the exit record's file. Two tasks of a node read, extend and rewrite that file, and neither may undo the other's
+/// additions.
 static WRITING: Mutex<()> = Mutex::new(());
 
 /// Reads the record of exits from the data directory. A missing file counts as an empty record.

@@ -220,8 +220,8 @@ impl ExitStore {
         entries.filter(|entry| entry.path().extension().is_some_and(|end| end == DROPPED))
     }
 
-    /// Returns the directory for notes about dropped exits. The notes are always in the directory of partial exits (`names::EXITS`), even
-    /// if `self` is the store for complete exits.
+    /// Returns the directory for *notes*, the empty files that mark an exit as cancelled by the operator. This is always the directory of
+    /// partial exits (`names::EXITS`), even if `self` is the store for complete exits.
     fn notes_directory(&self) -> PathBuf {
         self.directory.with_file_name(names::EXITS)
     }

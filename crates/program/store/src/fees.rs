@@ -58,7 +58,8 @@ struct Entry {
     v1: SignedValidatorRegistration,
 }
 
-/// Returns the default path of the file of registrations, beside the cluster lock.
+/// Returns the default path of the file whose builder registrations override the cluster lock's fee recipients and gas limits. It is next
+/// to the lock.
 pub fn beside(lock_file: &Path) -> PathBuf {
     lock_file.with_file_name(names::FEE_OVERRIDES)
 }
@@ -175,12 +176,12 @@ pub(crate) fn follows_schedule(registered: u64, lock_default: Option<u64>) -> bo
 pub struct LastPaid {
     /// For each validator, the latest fee recipient and any recently replaced recipients.
     pub validators: BTreeMap<GroupKey, ValidatorConfig>,
-    /// When the node wrote these fee recipients to disk.
+    /// When the node wrote the fee recipients in `validators` to disk.
     pub noted: Option<SystemTime>,
 }
 
-/// Reads the fee recipients that the node used most recently. Also returns the time at which they were stored. A validator is listed only
-/// if its recipient was changed after the cluster's creation.
+/// Reads the fee recipients that the node used most recently, and the time at which they were stored. The result omits validators whose
+/// recipient has not changed since the cluster was created.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
     // Despite its name, the file of previous fee recipients also lists the most recent ones.
     let path = previous::path(data);
@@ -218,8 +219,8 @@ pub struct Effective {
     pub problems: Vec<String>,
 }
 
-/// Returns the message for a registration with a timestamp in the future. Such a registration is not in effect yet. [`Effective::early`]
-/// lists these registrations.
+/// Returns text that tells the operator that a registration's timestamp is in the future, so that it is not in effect yet.
+/// [`Effective::early`] lists these registrations.
 pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     format!(
         "the registration for {} with fee recipient {} is dated {} seconds ahead of this machine's clock",

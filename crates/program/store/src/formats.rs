@@ -230,7 +230,8 @@ fn list_error(file: &[u8]) -> Option<String> {
     }
 }
 
-/// Returns the offset at which the first JSON object or list begins in the text. The object or list may be wrapped in quotes.
+/// Returns the offset at which the first JSON object or list begins in `text`. A double quote directly before the opening bracket counts as
+/// the beginning.
 fn find_json_start(text: &str) -> Option<usize> {
     // An object, a list of objects, a list of strings, a quoted object, and a quoted list.
     const STARTS: [&str; 5] = ["{", "[{", "[\"", "\"{", "\"["];

@@ -36,8 +36,8 @@ pub struct LedgerControl {
     pub clock: Option<EpochClock>,
     /// Whether the operator confirms that the node is not running on any machine.
     ///
-    /// The ledger file could be a copy, and writing to a copy would not stop the real node from signing. So without this confirmation, the
-    /// last epoch of the key shares is stored only through a running node.
+    /// Without this confirmation, only a running node may record the epoch after which its key shares stop signing. Writing to the database
+    /// file directly is unsafe: the file could be a copy, and the real node would keep signing.
     pub is_node_stopped: bool,
 }
 
@@ -80,13 +80,12 @@ impl LedgerControl {
         }
     }
 
-    /// Checks that no earlier ceremony has written a last signing epoch for the key shares into the ledger. A missing ledger passes the
-    /// check.
-    ///
-    /// If the key shares have a last epoch, their cluster lock is outdated. A new change must not start from an outdated lock.
+    /// Checks that the key shares are not already set to expire. An earlier ceremony may have recorded their last signing epoch in the
+    /// slashing protection database. Their cluster lock is then outdated, and a new change must not start from it. A missing database
+    /// passes the check.
     ///
     /// # Errors
-    /// The ledger cannot be reached, or has a last epoch.
+    /// The database cannot be reached, or has a last epoch.
     pub async fn require_unchanged(&self) -> Result<(), Error> {
         if !exists(self.data.ledger())? {
             return Ok(());

@@ -68,7 +68,8 @@ pub fn missing(data: &DataDirectory) -> Error {
     Error::NoLedger { path }
 }
 
-/// Opens or creates the ledger, and imports the declared signing histories.
+/// Opens or creates the slashing protection database (the ledger), and imports any EIP-3076 signing history files that are waiting in the
+/// data directory.
 ///
 /// # Errors
 /// - [`Error::NoLedger`] or [`Error::NoHistory`]: a validator is neither in the ledger nor in a signing history file.
@@ -80,8 +81,8 @@ pub fn open_ledger(data: &DataDirectory, owner: &Owner) -> Result<Ledger<SqliteS
 
 /// Checks that [`open_ledger`] would succeed. This check does not lock the ledger, so it also works while the node runs.
 ///
-/// `genesis_root` is the chain's genesis validators root. If it is `None`, the root is taken from the ledger. Without a ledger, it is taken
-/// from the *declared* history, an EIP-3076 file that waits to be imported.
+/// The chain's genesis validators root comes from the first of these that exists: `genesis_root`, the ledger, or an EIP-3076 file that is
+/// waiting to be imported.
 ///
 /// # Errors
 /// The errors of [`open_ledger`]. However, a ledger in use by another process is not an error here.
@@ -155,9 +156,9 @@ pub struct ImportOutcome {
 /// Imports a signing history, and creates the ledger if it is missing. The history must name each validator by its public key, not by the
 /// key of a share.
 ///
-/// A crash must never leave a validator in the ledger without its signing history. So the histories of validators that are new to the
-/// ledger first go into a file, the *declaration*. The declaration is imported once it covers all new validators. Until then, `history` is
-/// imported only for the validators that the ledger already has.
+/// Validators that the ledger already has are imported immediately. The histories of new validators are collected in a staging file, the
+/// *declaration*, which is imported only once it covers all of them. This way, a crash never leaves a validator in the ledger without its
+/// history.
 ///
 /// # Errors
 /// The history is for another network, an epoch or slot is out of range, or a file cannot be used.
@@ -197,8 +198,9 @@ pub fn import(
     Ok(ImportOutcome { imported, missing: still_without_history })
 }
 
-/// Writes the signing history `to_declare` to the declaration file, from which the ledger later imports it. `new_validators` lists the
-/// validators that the ledger lacks. Returns the new validators that still have no signing history.
+/// Adds the signing history `to_declare` to the staging file that the ledger imports later.
+///
+/// `new_validators` are the validators that are not in the ledger yet. Returns those of them that the staging file still does not cover.
 fn write_declaration(
     data: &DataDirectory,
     mut to_declare: Interchange,

@@ -57,7 +57,7 @@ pub struct NodePaths {
 pub struct NextLock {
     /// The lock, with the signatures of all its operators.
     pub lock: Lock,
-    /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
+    /// The last epoch in which the key shares that `lock` replaces may sign. `None` if `lock` keeps the shares and only adds validators.
     pub last_epoch: Option<Epoch>,
 }
 
@@ -169,7 +169,7 @@ impl LockRotation {
         ExitStore::partial(&DataDirectory::at(&self.directory))
     }
 
-    /// Returns the ID of the suggestion whose ceremony has started, if any.
+    /// Returns the ID of the suggested cluster change whose key ceremony has started, if any.
     pub fn suggestion(&self) -> Option<Id> {
         fs::read_to_string(self.directory.join(SUGGESTION)).ok()?.parse().ok().map(Id)
     }
@@ -185,7 +185,7 @@ impl LockRotation {
         Err(Error::Setting { flag: "--data-dir", why })
     }
 
-    /// Records on disk that the ceremony for suggestion `id` is starting.
+    /// Records on disk that the key ceremony for the suggested cluster change `id` is starting.
     ///
     /// # Errors
     /// The files cannot be written.
@@ -249,8 +249,8 @@ impl LockRotation {
         remove_directory(&renamed)
     }
 
-    /// Finishes deleting the directory of a change, in case a crash interrupted the deletion. The directory might still hold a journal with
-    /// key shares.
+    /// Finishes deleting the staging directory of an earlier cluster change, in case a crash interrupted the deletion. That directory might
+    /// still hold a ceremony's journal with key shares.
     pub fn clear_leftovers(&self) {
         // If this fails, the next start tries again.
         let _ = fs::remove_dir_all(self.directory.with_extension("removed"));
@@ -275,11 +275,11 @@ impl LockRotation {
         Ok(destination)
     }
 
-    /// Restores an archived pending (next) cluster lock. Returns whether a lock was moved back into place.
+    /// Moves an archived cluster lock back into place as the successor of `present`, the current lock. Returns whether a lock was moved.
     ///
-    /// A node archives its pending lock when it has evidence that the cluster has replaced the key shares of `present`, the current lock.
-    /// Call this when the operator declares that the shares were not replaced after all. The archived lock adds validators, and the archive
-    /// may hold this node's only copy of their key shares.
+    /// A node archives a pending lock when the key shares of `present` appear to have been replaced. Call this if the operator confirms
+    /// that they were not replaced after all. The archived lock adds validators, and the archive may hold this node's only copy of their
+    /// key shares.
     ///
     /// # Errors
     /// The archived lock cannot be read or moved.
@@ -361,8 +361,8 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     )
 }
 
-/// Returns the last epoch in which the old key shares may sign. `history` is the signing history that a ceremony has written. Returns
-/// `None` if the old shares stay valid.
+/// Returns the last epoch in which the old key shares may sign, or `None` if they stay valid. A key ceremony stores that epoch as a
+/// placeholder attestation in the signing history file at `history`.
 ///
 /// # Errors
 /// The file cannot be read.

@@ -39,13 +39,14 @@ table! {
     /// The builder registrations that replace those in the lock. Charon uses the same name.
     pub FEE_OVERRIDES = "builder_registrations_overrides.json":
         place: Flag, shape: File, writer: Both, backup: Built(since_format: 1), switch: Stays, access: Write;
-    /// The directory with the settings for an external validator client. Charon uses the same name. Only the keeper writes there.
+    /// The directory with the settings for an external validator client. Charon uses the same name. Only the process that holds the key
+    /// shares writes there, never the sandboxed one.
     pub VC_CONFIG = "vc-config":
         place: Flag, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Closed;
     /// The slashing ledger.
     pub LEDGER = "slashing-ledger.sqlite":
         place: Flag, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Closed;
-    /// The declared signing history, which the first start imports into the ledger.
+    /// A signing history (EIP-3076) that the first start imports into the slashing protection database.
     pub SIGNING_HISTORY = "signing-history.json":
         place: Lock, shape: File, writer: Both, backup: Built(since_format: 1), switch: Replaced, access: Closed;
     /// Marks that the key shares were split from existing validator keys.
@@ -92,7 +93,8 @@ table! {
     /// Marks that the node has verified its cluster lock.
     pub(crate) VERIFIED_LOCK = "verified-lock":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Brought, access: Write;
-    /// An encrypted cache of the decryption keys for keystores that each have their own salt. It is deleted when their key shares expire.
+    /// An encrypted cache of the keystores' derived decryption keys. It is used when each keystore has its own salt, and so needs its own
+    /// slow key derivation. It is deleted when the key shares expire.
     pub KEY_CACHE = "key-cache":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Replaced, access: Closed;
     /// Marks that the node has run in the sandbox, and records whether the last such run was as root.
@@ -121,12 +123,14 @@ table! {
     pub RECOVERY_KEYS = "recovery-keys.json":
         place: Ledger, shape: File, writer: Commands, backup: Built(since_format: 3), switch: Stays, access: Read,
         damaged: "earlier backups cannot be restored after the next cluster change";
-    /// Records when the current key shares took over. The file has the hash of these shares, and the last epoch of the previous shares.
+    /// Records when the current key shares replaced the previous ones. The file holds the hash of the current shares, and the last epoch in
+    /// which the previous shares could sign.
     pub SHARES_BEGIN = "shares-begin":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 3), switch: Replaced, access: Read;
-    /// The directory with a restored node's secret recovery key, which decrypts share bundles (encrypted copies of the node's key shares).
-    /// It also holds the bundle and the lock passed to `restore --parcel`, if any. The node deletes the directory once it has caught up
-    /// with the cluster's newest lock.
+    /// The directory that a restored node uses to recover newer key shares. It holds the backup's secret key, which decrypts encrypted
+    /// copies of those shares. It also holds the encrypted shares and the cluster lock passed to `restore --parcel`, if any.
+    ///
+    /// The node deletes the directory once it runs the cluster's newest lock.
     pub RECOVERY = "recovery":
         place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 3), switch: Stays, access: Closed;
     /// The directory with the share bundles (encrypted key share backups) of this node and its peers.
@@ -138,7 +142,7 @@ table! {
     /// Lists cluster locks by hash, one per line. For each listed lock, the latest backup holds all of this node's key shares.
     pub(crate) BACKED_UP_SHARES = "backed-up-shares":
         place: Ledger, shape: File, writer: Commands, backup: Rebuilt, switch: Stays, access: Read;
-    /// The watermarks of the peers' signatures that this node has seen.
+    /// The highest epochs and slots that this node has seen each peer sign.
     pub PEER_WATERMARKS = "witness.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Replaced, access: Write;
     /// The directory with this node's partial exits that are not published yet.
@@ -149,7 +153,7 @@ table! {
     pub COMPLETE_EXITS = "complete-exits":
         place: Ledger, shape: Directory, writer: Node, backup: Copied(since_format: 2), switch: Stays, access: Write,
         damaged: "this node will not publish that exit";
-    /// The record of who has received exit signatures.
+    /// The record of who may hold partial or complete signatures for the validators' voluntary exits.
     pub EXIT_RECORD = "exit-record.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
         damaged: "commands cannot show who holds exit files";
@@ -180,7 +184,7 @@ table! {
     /// The alerts that the node has already sent to its operator.
     pub ALERTS = "alerts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
-    /// The result of each component's latest attempt at each kind of work. No duty depends on it.
+    /// The latest result for each component and task, such as whether a beacon node could build a block. No duty depends on this file.
     pub ATTEMPTS = "attempts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The slots whose failures the operator has dismissed.
@@ -199,8 +203,8 @@ table! {
 /// The definition of a cluster whose keys have not been generated yet. Charon uses the same name.
 pub const DEFINITION: &str = "cluster-definition.json";
 
-/// The directory with deposit data files for the deposits that still have to be made. It is created only if the deposit data files next to
-/// the cluster lock cannot be used. For example, once some deposits have been made, submitting those files would repeat them.
+/// The directory with deposit data files for the deposits that still have to be made. It is created only if the original files, next to the
+/// cluster lock, are unusable, for example because they include deposits that were already made.
 pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 
 // Files that exist while a cluster is set up or changed.
@@ -208,16 +212,16 @@ pub const REMAINING_DEPOSITS: &str = "remaining-deposits";
 /// The working directory of `phalanx up`, used until the keys are generated.
 pub const SET_UP: &str = ".phalanx.setup";
 
-/// The saved state of a new cluster's creator, who invites the other operators. While they join, this file holds the invitations and the
-/// creator's confirmations.
+/// The setup state of the operator who creates a new cluster. While the other operators join, this file holds their invitations and what
+/// the creator has confirmed.
 pub const FIRST_OPERATOR: &str = "first.json";
 
 /// The state that an invited operator saves while joining a new cluster. The file holds what the operator has learned and confirmed about
 /// that cluster.
 pub const INVITED_OPERATOR: &str = "invited.json";
 
-/// The saved state of an operator that joins a running cluster. The file holds the suggestion to admit this operator. It also records
-/// whether this operator has confirmed the suggestion.
+/// The saved state of an operator who is joining a running cluster. The file holds the suggested cluster change that adds this operator,
+/// and whether this operator has confirmed that change.
 pub const NEWCOMER: &str = "newcomer.json";
 
 /// A copy of the cluster lock, which a new operator keeps while joining a running cluster. This lock does not list the new operator yet.
@@ -235,7 +239,7 @@ pub const CEREMONY_JOURNAL: &str = "ceremony-journal.sqlite";
 /// The journal of an unfinished ceremony that changes a cluster. The journal holds the ceremony's inputs.
 pub const CHANGE_JOURNAL: &str = "change-journal.sqlite";
 
-/// The file that holds the hash of the suggestion being carried out. It is in the directory of the next lock.
+/// The file that holds the hash of the cluster change being executed. It is in the directory where that change stages the new cluster lock.
 pub const SUGGESTION: &str = "suggestion";
 
 /// The name of a temporary subdirectory for unfinished output. It is used if the output directory cannot be replaced by a rename.
@@ -246,13 +250,13 @@ pub(crate) const DRAFT: &str = ".phalanx.draft";
 /// The fee recipients, gas limits and builders for an external validator client.
 pub const PROPOSER_CONFIG: &str = "vc-config/proposer-config.json";
 
-/// The secret recovery key of the restored backup.
+/// The restored backup's secret key, which decrypts encrypted copies of the node's newer key shares.
 pub const RECOVERY_SECRET: &str = "recovery/secret";
 
-/// The share bundle that the operator supplied with `restore --parcel`.
+/// The encrypted copy of the node's newer key shares that the operator passed to `restore --parcel`.
 pub const SUPPLIED_SHARE_BUNDLE: &str = "recovery/parcel.json";
 
-/// The cluster lock that belongs to the share bundle supplied with `restore --parcel`.
+/// The cluster lock that belongs to the encrypted key shares in `SUPPLIED_SHARE_BUNDLE`.
 pub const BROUGHT_LOCK: &str = "recovery/cluster-lock.json";
 
 /// The last epoch in which a set of archived keystores could sign. The file is stored next to those keystores.
@@ -266,12 +270,12 @@ pub const PEER_WATERMARKS_DRAFT: &str = "witness.draft";
 /// The suffix that SQLite appends to the ledger's name for its write-ahead log.
 pub const LEDGER_LOG_SUFFIX: &str = "-wal";
 
-/// The path of a running node's control socket is the ledger's path with this suffix.
+/// The suffix that is appended to the slashing protection database's path to get the path of a running node's control socket.
 pub(crate) const CONTROL_SOCKET_SUFFIX: &str = ".door";
 
 /// The ledger's path plus this suffix names a file for a declared signing history. That file is used if the cluster lock's directory is
 /// read-only.
 pub(crate) const SIGNING_HISTORY_SUFFIX: &str = ".signing-history.json";
 
-/// The file of a declared signing history gets this suffix after its import into the ledger.
+/// The suffix that a signing history file gets once it has been imported into the slashing protection database.
 pub(crate) const IMPORTED_SUFFIX: &str = ".imported";

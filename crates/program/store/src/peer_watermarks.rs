@@ -1,7 +1,7 @@
-//! Stores watermarks for the node's next start. They show the highest signatures that this node has seen from each peer.
+//! Stores the highest epochs and slots that this node has seen each peer sign (the *watermarks*), so that they survive a restart.
 //!
-//! A peer needs these watermarks to detect whether its ledger is an old copy. This node itself is not harmed if the file is lost. So the
-//! file is written outside the signing path, and is not synced.
+//! A peer needs these watermarks to detect whether its slashing protection database is an old copy. This node itself is not harmed if the
+//! file is lost. So the file is written outside the signing path, and is not synced.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -63,7 +63,8 @@ pub enum Existing {
     Missing,
     /// A file that Phalanx wrote and nobody has edited since.
     Ours(Vec<u8>),
-    /// A file that Charon or the operator wrote or edited, or the target of a symbolic link.
+    /// A file that Phalanx must not overwrite: Charon or the operator wrote or edited it, or the path is a symbolic link. Holds the
+    /// content.
     Foreign(Vec<u8>),
     /// The path cannot be read, is not a regular file, or is too large. Holds the error message.
     Unreadable(String),
@@ -238,11 +239,11 @@ fn most_common<T: Ord>(values: impl Iterator<Item = T>) -> Option<T> {
     counts.into_iter().max_by_key(|(_, count)| *count).map(|(value, _)| value)
 }
 
-/// Returns the builder URL to put into the validator client's proposer config. The client derives the builder's authentication data from
-/// this URL and signs that data. The node supplies the builder's real address when it requests bids.
+/// Returns the builder URL to put into the validator client's proposer config.
 ///
-/// So the URL can leave out credentials and paths, which do not belong in a world-readable file, and any character that a start script's
-/// shell might interpret.
+/// The client only uses this URL to derive the builder's authentication data, which it signs. The node requests bids from the builder's
+/// real address. The URL therefore omits credentials and paths, which do not belong in a world-readable file. It also omits any character
+/// that a start script's shell might interpret.
 fn client_url(builder: &Builder) -> String {
     let plain_origin = |url: &str| {
         let origin = Url::parse(url).ok()?.origin().ascii_serialization();

@@ -1,5 +1,7 @@
-//! Reads and writes the two files that make an old backup usable after the cluster has changed. One holds the public recovery keys, and the
-//! other the epoch at which the current key shares took over.
+//! Reads and writes the two files that let a node restored from an old backup recover its current key shares.
+//!
+//! One file holds a public *recovery key* for each backup. The node encrypts its current shares to these keys, so that the backups can
+//! decrypt them. The other file holds the epoch at which the current shares replaced the previous ones.
 
 use cluster::Lock;
 use eth::Epoch;
@@ -32,14 +34,15 @@ pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoc
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
 }
 
-/// Returns the [`Generation`] of `lock`. Generations are ordered by the epoch at which their key shares took over. That epoch is read from
-/// the file `SHARES_BEGIN`.
+/// Returns the [`Generation`] of `lock`, which is its position in the cluster's sequence of locks. The position depends on the epoch at
+/// which the lock's key shares replaced the previous ones, which is read from the file `names::SHARES_BEGIN`.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
     parse_generation(&note.unwrap_or_default(), lock)
 }
 
-/// Like [`generation`], but takes the content of the file [`names::SHARES_BEGIN`] instead of reading it.
+/// Returns the position of `lock` in the cluster's sequence of locks. Unlike [`generation`], takes the content of the file
+/// [`names::SHARES_BEGIN`] instead of reading it.
 pub fn parse_generation(content: &[u8], lock: &Lock) -> Generation {
     // Format: `<shares hash> <last epoch of the previous shares>`. The epoch is ignored unless the hash matches the shares in `lock`.
     let text = String::from_utf8_lossy(content);

@@ -1,4 +1,5 @@
-//! The file that proves which of a node's cluster locks were replaced. The file is kept when the lock changes, and is included in backups.
+//! The file that stores the operators' signed reports that a cluster lock was replaced. These reports prove to a node with that lock that
+//! it is outdated. The file is kept when the lock changes, and is included in backups.
 
 use std::fs;
 use std::path::PathBuf;
@@ -81,9 +82,10 @@ pub fn write(data: &DataDirectory, proofs: &ReplacementProofs) -> Result<(), Err
     Ok(())
 }
 
-/// Builds the `REPLACEMENT_PROOFS` file for the new data directory after a cluster change. This file holds the proofs that cluster locks were replaced.
-/// The proofs are copied from `old_directory`. The file also lists `old_lock`, so that the node recognises peers that still use the old
-/// lock.
+/// Builds the path and content of the `REPLACEMENT_PROOFS` file for the new data directory after a cluster change.
+///
+/// The file holds the operators' signed reports that earlier cluster locks were replaced, copied from `old_directory`. It also lists
+/// `old_lock`, so that the node recognises peers that still use that lock.
 pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
     // The caller stores this file together with the new key shares, and a read error must not prevent that. So on an error, start without
     // proofs.
@@ -93,8 +95,8 @@ pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataD
     Artefact { path: names::REPLACEMENT_PROOFS.to_owned(), mode: 0o644, bytes: proofs.to_json().into() }
 }
 
-/// Writes a marker file named `void` for each abandoned change. The operator might downgrade to release 0.3.0, which recognises an
-/// abandoned change only by this marker.
+/// Writes a marker file named `void` for each cluster change that the operators began but gave up. The operator might downgrade to release
+/// 0.3.0, which recognises such a change only by this marker.
 ///
 /// # Errors
 /// A marker file or its directory cannot be written.

@@ -13,7 +13,7 @@ pub struct Row {
     pub writer: Writer,
     /// What a backup and a restore do with the file.
     pub backup: Backup,
-    /// What the switch to the next lock does with the file.
+    /// What happens to this row's file when the node switches to a new cluster lock.
     pub switch: Switch,
     /// What a confined node may do with the file.
     pub access: Access,
@@ -29,11 +29,11 @@ pub enum Place {
     Flag,
     /// The file is in the same directory as the cluster lock. That directory may be read-only.
     Lock,
-    /// Beside the slashing ledger.
+    /// The file is in the same directory as the slashing protection database.
     Ledger,
 }
 
-/// Whether an entry is a file or a directory.
+/// Whether a name in the data directory refers to a file or a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// One file.
@@ -56,14 +56,15 @@ pub enum Writer {
     Both,
 }
 
-/// What a backup and a restore do with a file. The number in a variant is the first version of the backup format that includes the file.
+/// How backups and restores treat one file of the data directory. The field of `Copied` and `Built` is the first version of the backup
+/// format that includes the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backup {
     /// Backups omit the file, so a restored node lacks it.
     Omitted,
     /// The file is copied unchanged, if it exists. The number is the first version of the backup format that includes the file.
     Copied(u64),
-    /// The file is not copied. Dedicated code builds its entry in the backup. The number is the first version of the backup format that
+    /// The backup generates this file's content instead of copying the file. The field is the first version of the backup format that
     /// includes the file.
     Built(u64),
     /// The file is not in the backup. A restore writes a fresh file.
@@ -79,7 +80,8 @@ pub enum Switch {
     Brought,
     /// The file is deleted.
     Removed,
-    /// `LockRotation::switch` has specific code for this file, which replaces or creates it if the cluster change requires that.
+    /// `LockRotation::switch` replaces or creates the file if the cluster change requires that. There is no common rule: each such file has
+    /// its own step.
     Replaced,
 }
 

@@ -28,10 +28,10 @@ use crate::names;
 /// The maximum size of a file of proofs. There is one file for each peer and epoch, and 10,000 validators take 4 MB.
 const MAX_BYTES: u64 = 16 << 20;
 
-/// At most this many sets of proofs may wait to be written to disk. Further sets are dropped.
+/// The maximum number of batches of partial selection proofs that may wait to be written to disk. Further batches are dropped.
 const MAX_QUEUED_SETS: usize = 1_024;
 
-/// The maximum total size of the queued sets, in bytes.
+/// The maximum total size of the partial selection proofs that wait to be written to disk, in bytes.
 const MAX_QUEUED_BYTES: usize = 16 << 20;
 
 /// The engine accepts selection proofs up to this many epochs after the current epoch.

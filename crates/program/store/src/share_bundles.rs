@@ -62,8 +62,8 @@ impl ShareBundleStore {
         self.labels.values().filter(|label| label.node == *node).copied().collect()
     }
 
-    /// Reads the share bundle of `node` for this lock. If the file is unreadable, the store forgets the bundle, so that `node` sends a new
-    /// copy.
+    /// Reads the encrypted copy of the key shares that `node` has for this cluster lock. If the file is unreadable, the store forgets it,
+    /// so that `node` sends a new copy.
     pub fn get(&mut self, node: &NodePublicKey, lock: Root) -> Option<ShareBundle> {
         let (path, _) =
             self.labels.iter().find(|(_, label)| label.node == *node && label.generation.lock == lock)?;

@@ -90,7 +90,8 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// Takes each topic's warning and error counts since the last call, so that another process can add them to its metrics.
+    /// Returns and resets the numbers of warnings and errors logged since the last call, keyed by the lines' `topic` field. The process
+    /// that holds the key shares sends them to the sandboxed node, which serves the metrics.
     pub fn take_new_counts(&self) -> BTreeMap<String, [u64; 2]> {
         std::mem::take(&mut self.new_counts.lock())
     }
@@ -223,8 +224,8 @@ fn timestamp() -> String {
     time
 }
 
-/// Expands crate names in log filters. A filter for the crate in an entry's first field also applies to the crates and modules in its
-/// second field.
+/// Maps a crate name in a log filter to the other crates and modules that the filter also covers. For example, `node=debug` also applies to
+/// `store`.
 const PARTS: [(&str, &[&str]); 3] = [
     ("node", &["store", "telemetry", "setup", "signer::signers", "net::peers", "custody::ledger_thread"]),
     ("store", &["custody::ledger_thread"]),

@@ -131,7 +131,8 @@ fn delay_s(spec: &Spec, duty: Duty, now: Time) -> f64 {
     now.0.saturating_sub(counts_from(spec, duty).0).max(0) as f64 / 1e9
 }
 
-/// Returns a duty's delay as the metrics measure it, in whole milliseconds.
+/// Returns a duty's delay in whole milliseconds. For attestations, aggregates and sync contributions, the delay counts from their due time.
+/// For other duties, it counts from the start of the slot.
 pub(crate) fn delay_ms(spec: &Spec, duty: Duty, now: Time) -> u64 {
     u64::try_from(now.0.saturating_sub(counts_from(spec, duty).0) / 1_000_000).unwrap_or(0)
 }
@@ -210,7 +211,8 @@ impl Metrics {
         }
     }
 
-    /// Sets whether the kind of loss named `what` is currently occurring.
+    /// Sets the `phalanx_losing` gauge, which shows whether rewards are currently being lost. `what` names the cause, such as a kind of
+    /// duty that is being missed.
     pub(crate) fn losing(&self, what: &'static str, is_lost: bool) {
         self.losing.get_or_create(&OfLoss { what }).set(is_lost.into());
     }
@@ -298,7 +300,8 @@ impl Metrics {
         self.consensus.count_skewed_share(leader);
     }
 
-    /// Sets whether the node is withholding slashable signatures.
+    /// Sets whether the node is refusing to sign blocks and attestations. It refuses while its slashing protection database is unconfirmed,
+    /// or while a second node uses its key.
     pub fn withhold(&self, withholds: bool) {
         self.rollback.withhold(withholds);
     }

@@ -76,7 +76,7 @@ impl Endpoint {
         Endpoint { pages, begin, shutdown, task }
     }
 
-    /// Shows that the node is only waiting for its key shares to become active at this Unix time.
+    /// Shows that the node is ready, but cannot sign until its key shares become active. `time` is when they do, in Unix seconds.
     pub fn show_begin(&self, time: u64) {
         *self.begin.lock() = Some(cluster::utc_time(time));
     }
@@ -181,9 +181,11 @@ async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
     page(&monitor.registry)
 }
 
-/// Sets the `phalanx_losing` gauge for each kind of loss. Called before each scrape, so all gauges exist from the first one on. A failure
-/// stays in `verdict` until it is fixed or dismissed. Failures before the slot `recent` are therefore ignored, or Prometheus would repeat
-/// its alert for months.
+/// Sets the `phalanx_losing` gauges, one for each cause of lost rewards, from the problems in `verdict`. Called before each scrape, so all
+/// gauges exist from the first scrape on.
+///
+/// Ignores failures from before the slot `recent`. A failure stays in `verdict` until it is fixed or dismissed, so Prometheus could
+/// otherwise repeat its alert for months.
 pub(crate) fn show_losses(verdict: &Verdict, recent: Slot, metrics: &Metrics) {
     let is_present = |finding: &&Finding| finding.failed_slot.is_none_or(|slot| slot >= recent);
     for what in diagnosis::losses::names() {

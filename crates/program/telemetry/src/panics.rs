@@ -13,7 +13,8 @@ use crate::logging;
 
 /// Makes any panic exit the process with code 1. Used while the process runs a node, a ceremony or a relay.
 ///
-/// The process exits immediately, as if it were killed. This loses nothing, because everything is synced to disk before it is released.
+/// The process exits immediately, as if it were killed. This loses nothing, because the process syncs its state to disk before it sends
+/// anything that depends on that state.
 pub fn end_the_process() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

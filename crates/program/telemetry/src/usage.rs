@@ -14,7 +14,8 @@ use store::usage::Usage;
 /// The CPU time in milliseconds of this node's keeper, the parent process that holds the key shares. Only set if the node is sandboxed.
 static KEEPER: OnceLock<AtomicU64> = OnceLock::new();
 
-/// Records that the node is sandboxed, and adds its keeper's CPU time to the metrics.
+/// Records that the node is sandboxed, and adds `processor` to the metrics. `processor` is the CPU time of the parent process, which holds
+/// the key shares.
 pub fn note_keeper(processor: Duration) {
     KEEPER.get_or_init(AtomicU64::default).store(processor.as_millis() as u64, Ordering::Relaxed);
 }

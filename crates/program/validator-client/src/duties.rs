@@ -45,7 +45,8 @@ impl Duties {
         self.changed.subscribe()
     }
 
-    /// Drops the attester duties and selection proofs from before `epoch`. They are the only duties that every validator has.
+    /// Drops the attester duties and selection proofs from before `epoch`. They are dropped early because they take the most memory: unlike
+    /// other duties, they exist for every validator.
     pub(crate) fn forget_attesters_before(&self, epoch: Epoch) {
         let mut known = self.known();
         known.attesters = known.attesters.split_off(&epoch);
@@ -90,7 +91,8 @@ impl Duties {
         }
     }
 
-    /// Sets the attesters of an epoch. Selection proofs of duties that depended on another block are dropped.
+    /// Sets the attester duties of an epoch. If their dependent root has changed, as after a reorg, the epoch's selection proofs are
+    /// dropped.
     pub fn set_attesters(&self, epoch: Epoch, attesters: Attesters) {
         let mut known = self.known();
         if !known.depends_on(epoch, attesters.dependent_root) {
@@ -122,8 +124,10 @@ impl Duties {
         known.attesters.contains_key(&epoch) && !known.depends_on(epoch, dependent_root)
     }
 
-    /// Adds combined selection proofs for an epoch, unless the duties now depend on another block. Earlier proofs are kept, because
-    /// requests for different sets of key shares may finish in any order.
+    /// Adds combined selection proofs for an epoch. Does nothing if the epoch's duties no longer have this `dependent_root`, as after a
+    /// reorg.
+    ///
+    /// Earlier proofs are kept, because the validators are split across several requests, which may finish in any order.
     pub(crate) fn set_selections(
         &self,
         epoch: Epoch,

@@ -68,7 +68,8 @@ impl Failure {
         }
     }
 
-    /// Whether the failure deserves a warning. The node itself logs a slashing and its own shutdown, once for all duties.
+    /// Whether the failure deserves a warning. Returns false for a slashed validator and for a shutdown, because the node already logs
+    /// those once for all duties.
     pub(crate) fn is_noteworthy(&self) -> bool {
         match self {
             Failure::Ledger(Rejection::ValidatorSlashed) => false,

@@ -45,8 +45,10 @@ pub use failure::{Failure, node_stopping, optimistic_head};
 pub use heads::Head;
 pub use signing::Permits;
 
-/// The point in a slot, in percent, at which the next slot's RANDAO reveal and selection proofs are signed. There may be hundreds of
-/// proofs, and by then the block and the attestations are done while aggregates are not yet due.
+/// The point in a slot, in percent, at which the client signs the RANDAO reveal and selection proofs for the next slot.
+///
+/// There may be hundreds of proofs, so this is a quiet moment: the current slot's block and attestations are done, and its aggregates are
+/// not yet due.
 const QUIET_PART: i64 = 40;
 
 /// The node that a client signs for. It identifies validators by the same public keys as the [`Signer`].
@@ -65,8 +67,8 @@ pub trait Node: Backend {
         async {}
     }
 
-    /// Submits these proposers' builder request authorizations, signed with this node's shares. Returns one result per item, in the same
-    /// order.
+    /// Submits the messages that authorize requesting bids from builders for these proposers, signed with this node's key shares. Returns
+    /// one result per item, in the same order.
     fn submit_to_builders(
         &self,
         items: Vec<(PublicKeyBytes, SignedBuilderRequestAuth)>,

@@ -33,7 +33,8 @@ pub(crate) struct Contributor {
 
 pub(crate) type BySubcommittee = BTreeMap<SubcommitteeIndex, Vec<Contributor>>;
 
-/// The sync committee contributors that were selected in advance, by slot, with the members that they were selected from.
+/// The sync committee aggregators for upcoming slots, selected in advance. Each slot's entry also holds the sync committee duties on which
+/// the selection was based.
 #[derive(Debug, Default)]
 pub(crate) struct Contributors(Mutex<BTreeMap<Slot, (Vec<SyncDuty>, BySubcommittee)>>);
 
@@ -46,8 +47,8 @@ impl Contributors {
         }
     }
 
-    /// Takes the contributors that were selected in advance for the slot. Returns `None` if there is no such selection, or if the signer's
-    /// set of `members` has changed since.
+    /// Removes and returns the sync committee aggregators that were selected in advance for `slot`. Returns `None` if there is no such
+    /// selection, or if it was based on other sync committee duties than `members`.
     pub(crate) fn take(&self, slot: Slot, members: &[SyncDuty]) -> Option<BySubcommittee> {
         let (requested, selected) = self.0.lock().remove(&slot)?;
         if requested == members { Some(selected) } else { None }
@@ -93,10 +94,13 @@ impl<N: Node> Client<N> {
         Ok(proofs == duties.len())
     }
 
-    /// Signs the selection proofs for one chunk of attesters, and stores the combined proofs as they arrive. The signer may return the
-    /// chunk's signatures in several batches. Returns the number of combined proofs for each batch.
+    /// Signs the selection proofs for `duties`, one chunk of an epoch's attesters, and stores the combined proofs as they arrive.
     ///
-    /// A chunk starts signing once the previous one has its first signatures, and all chunks wait for the peers concurrently.
+    /// The signer may deliver the signatures in several responses. The result has one entry per response: the number of proofs that were
+    /// combined, or the failure.
+    ///
+    /// `turn` makes each chunk wait until the previous one has its first signatures. All chunks wait for the peers' signatures
+    /// concurrently.
     async fn select_part(
         &self,
         epoch: Epoch,
@@ -128,8 +132,8 @@ impl<N: Node> Client<N> {
         for_each_batch(signed, complete).await
     }
 
-    /// Determines in advance which sync committee members contribute in a later slot. The result is kept only if the node can already
-    /// combine all their proofs, which requires the peers to have signed too.
+    /// Determines in advance which sync committee members aggregate in a later slot. The result is kept only if every member's selection
+    /// proof is complete, which needs partial signatures from enough peers.
     pub(crate) async fn select_members_ahead(&self, slot: Slot, duties: &[SyncDuty]) {
         if let Ok((selected, true)) = self.select_members(slot, duties).await {
             self.contributors.keep(slot, duties, selected);
@@ -191,8 +195,10 @@ impl<N: Node> Client<N> {
         Ok((selected, are_all))
     }
 
-    /// Returns the signer's deadline for sync committee selection proofs: when contributions are due, but at least a sixth of a slot from
-    /// now. It is short because the contributors wait for all proofs.
+    /// Returns the signer's deadline for sync committee selection proofs. It is the time at which contributions are due, but at least a
+    /// sixth of a slot from now.
+    ///
+    /// The deadline is short because no contribution is made until the signer has finished with all the proofs.
     fn sync_selection_deadline(&self, slot: Slot) -> std::time::Instant {
         let spec = &self.parts.spec;
         let due_ns = spec.slot_start_ns(slot) + spec.contribution_due_ns(slot);

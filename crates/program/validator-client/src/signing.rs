@@ -24,13 +24,15 @@ pub(crate) type Batches<'a, Name> = BoxStream<'a, Vec<(Name, SignatureBytes)>>;
 
 /// The validator client's interface to the slashing ledger.
 pub trait Permits: Send + Sync + fmt::Debug {
-    /// Returns a permit for the items that the ledger has recorded, or can record. The permit may omit items without giving a rejection for
-    /// them.
+    /// Returns a permit, the proof that messages are recorded in the slashing protection database and may be signed. It covers the messages
+    /// in `request` that the database has recorded or can record. Other messages may be left out of the permit without an error.
     fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>>;
 
-    /// Signs messages that the slashing protection database has already recorded, provided that the process with that database also holds
-    /// the key shares for all of them. That process checks the database before it signs, so requesting a permit first would only add a
-    /// round trip. Returns the signatures by validator, omitting messages that were not signed.
+    /// Signs messages that the slashing protection database has already recorded. Returns the signatures by validator, omitting messages
+    /// that were not signed.
+    ///
+    /// This only works if one process holds both the database and the key shares for all of `messages`. That process checks the database
+    /// before it signs, which saves the round trip of calling `permit` first.
     fn sign_recorded<'a>(
         &'a self,
         _messages: &'a [(GroupKey, Message)],

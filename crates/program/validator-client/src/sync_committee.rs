@@ -24,7 +24,8 @@ impl<N: Node> Client<N> {
     }
 }
 
-/// Selects the next slot's contributors. If that fails, the next slot tries again and reports why.
+/// Selects the next slot's sync committee aggregators in advance. A failure is ignored here, because the selection is repeated in that slot
+/// and any failure is reported then.
 async fn select_ahead<N: Node>(client: &Client<N>, slot: Slot) {
     if !client.parts.signs_ahead {
         return;
@@ -82,7 +83,8 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
 /// Selects the slot's sync committee aggregators. If no selection proof could be combined, retries once when contributions are due. A peer
 /// that runs Teku's validator client sends its partial proofs only at that time, slightly after the first request has timed out.
 ///
-/// There is no retry if some proofs were combined, because waiting for proofs that may never arrive would delay those.
+/// There is no retry if some proofs were combined. The missing proofs may never arrive, and waiting would delay the aggregators that are
+/// already selected.
 async fn select_until_due<N: Node>(
     client: &Client<N>,
     slot: Slot,

@@ -37,7 +37,7 @@ impl Coefficients {
         bytes
     }
 
-    /// Returns the next `count` uniformly random factors for [`mix`](super::mixture::mix).
+    /// Returns the next `count` uniformly random scalars. [`mix`](super::mixture::mix) multiplies each signature of a batch by one of them.
     pub(super) fn factors(&mut self, count: usize) -> Vec<Factor> {
         // `limit` is the largest multiple of `BASE` that fits in a byte. Skip any byte that is `limit` or more, because such bytes would
         // bias the digits towards small values.

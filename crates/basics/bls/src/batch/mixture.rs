@@ -26,11 +26,11 @@ const PLACES: usize = 18;
 pub(super) struct Factor([i8; PLACES]);
 
 impl Factor {
-    /// The number of bits of a factor's absolute value.
+    /// The number of bits in the absolute value of a `Factor`, the random scalar that multiplies one signature of a batch.
     pub(super) const BITS: usize = 66;
 
-    /// Builds a factor digit by digit, lowest first. `next_value` must return random values in `0..BASE`. Subtracting `LARGEST` centres
-    /// each digit on zero.
+    /// Builds one signature's random scalar from base-13 digits, lowest first. `next_value` must return random values in `0..BASE`. Each
+    /// value is shifted down by 6 (`LARGEST`), which gives a digit from −6 to 6.
     pub(super) fn new(mut next_value: impl FnMut() -> u8) -> Factor {
         Factor(std::array::from_fn(|_| next_value() as i8 - LARGEST as i8))
     }
@@ -73,7 +73,8 @@ fn times_thirteen(point: &blst_p2) -> blst_p2 {
     points::sum(&points::sum(&G2::double(&four), &four), point)
 }
 
-/// Multiplies each signature by one digit of its random scalar in `factors`, and returns the sum. `place` is the position of that digit.
+/// Computes one digit's part of the random linear combination of `signatures`. Multiplies each signature by the base-13 digit at position
+/// `place` of its scalar in `factors`, and returns the sum.
 fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> blst_p2 {
     // Bucket i collects the signatures whose digit is ±(i + 1). Signatures with a negative digit are negated.
     let mut buckets: [Vec<blst_p2_affine>; LARGEST as usize] = Default::default();

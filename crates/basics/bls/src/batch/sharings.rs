@@ -71,10 +71,11 @@ pub fn decode_sharings(
         .collect()
 }
 
-/// Returns one validator's keys, if the `computed` points match their encodings in `sharing`.
+/// Checks a validator's interpolated public keys against the compressed keys in `sharing`. Returns the group key and all share keys if they
+/// match.
 ///
-/// `decoded` holds the first share keys, which were decoded from `sharing`. `computed` holds the keys that were interpolated from them: the
-/// remaining share keys, followed by the group key.
+/// `decoded` holds the keys of the first few shares, which were decompressed directly. `computed` holds the keys that were interpolated
+/// from those: the remaining share keys, then the group key.
 fn confirm_keys(
     sharing: &CompressedSharing<'_>,
     decoded: &[blst_p1_affine],

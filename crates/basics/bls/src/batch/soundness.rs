@@ -85,7 +85,7 @@ fn minus(left: &blst_p2, right: &blst_p2) -> blst_p2 {
 enum Wrong {
     OtherMessage,
     OtherKey,
-    /// Two signatures get errors that cancel out.
+    /// Two signatures are corrupted by opposite amounts, so that their plain sum is still valid.
     Pair,
     /// Three signatures get errors that cancel out.
     Triple,

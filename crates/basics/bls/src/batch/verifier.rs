@@ -22,7 +22,7 @@ const MAX_VERIFIED_SINGLY: usize = 8;
 /// The number of signatures at which the batched subgroup check becomes faster than checking each signature.
 const MIN_FOR_BATCHED_SUBGROUP_CHECK: usize = 40;
 
-/// Up to this many terms per sum, `public_multiples::sums` is faster than blst's multi-scalar multiplication.
+/// The largest multi-scalar multiplication, in number of points, for which `public_multiples::sums` is faster than blst.
 const MAX_TERMS_OF_SHORT_SUM: usize = 4;
 
 /// One signature to verify, with its key and message.
@@ -263,7 +263,8 @@ fn sums<C: Curve>(term_lists: &[Terms<C>], bits: usize) -> Vec<C::Affine> {
     C::to_affine(&sums)
 }
 
-/// Negates the key of each entry whose factor is negative. Returns the new entries, and the factors' absolute values, concatenated.
+/// Makes the batch's random scalars (`factors`) non-negative, by negating the public key of each entry whose scalar is negative. Returns
+/// the adjusted entries, and the concatenated bytes of the scalars' absolute values.
 fn move_signs_to_keys(entries: &[Entry], factors: &[Factor]) -> (Vec<Entry>, Vec<u8>) {
     let mut adjusted_entries = Vec::with_capacity(entries.len());
     let mut magnitudes = Vec::new();

@@ -71,10 +71,10 @@ impl Combination<'_> {
         }
     }
 
-    /// Groups the untested partial signatures of `tasks` by key share.
+    /// Groups the untested partial signatures of the batch items in `tasks` by key share.
     ///
-    /// A group takes at most one signature from each task. If a task has several signatures by the same share, they go into separate
-    /// groups. So a group's key has two parts: the share, and the number of earlier signatures by that share in the same task.
+    /// A group holds at most one signature from each item, but an item may have several signatures from the same share. So the map's key is
+    /// `(share, n)`, where `n` is 0 for an item's first signature from that share, 1 for its second, and so on.
     fn group_by_share(&self, tasks: &[usize]) -> BTreeMap<(ShareIndex, usize), Vec<Location>> {
         let mut groups: BTreeMap<(ShareIndex, usize), Vec<Location>> = BTreeMap::new();
         for task_index in tasks {
@@ -110,7 +110,7 @@ impl Combination<'_> {
         (usable_locations, entries)
     }
 
-    /// Returns the tasks that have fewer good partial signatures than the threshold.
+    /// Returns those batch items in `tasks` that have fewer valid partial signatures than the threshold.
     fn without_quorum(&self, tasks: &[usize]) -> Vec<usize> {
         let lacks_quorum = |index: &usize| {
             self.tasks[*index].shares_with(PartialStatus::Good).len() < usize::from(self.threshold)

@@ -24,7 +24,7 @@ pub(super) enum PartialStatus {
 
 pub(super) struct Task<'a> {
     pub(super) key: &'a GroupPublicKey,
-    /// The index that the verifier assigned to the signed message.
+    /// The signed message, as the index that `Verifier::message` returned for it.
     pub(super) message: usize,
     pub(super) partials: &'a [PartialSignature],
     /// The status of each entry of `partials`.

@@ -36,10 +36,10 @@ macro_rules! sized {
 }
 
 impl Proposal {
-    /// Returns the block without its payload and blobs, with a flag that says a cluster node keeps them.
+    /// Strips the block's payload and blobs, and flags the result as "payload held": the cluster node that blinds the block keeps them.
     ///
-    /// Returns `None` if the block is already blinded. Also returns `None` if the payload or blobs are unfit to publish, because blinding
-    /// would hide that defect from the nodes that validate the block.
+    /// Returns `None` if the block is already blinded. Also returns `None` if the payload or blobs are missing, or the blobs and proofs do
+    /// not match the commitments in number. Blinding would hide such a defect from the nodes that validate the block.
     pub fn blind(&self) -> Option<Proposal> {
         if self.blinded() || !self.has_payload() || !self.blobs_fit() || self.parts.lacks_blobs {
             return None;
@@ -61,7 +61,7 @@ impl Proposal {
         blinded.ok()
     }
 
-    /// Decodes a block that a cluster node has blinded, keeping the payload for itself. Takes the outputs of [`Proposal::to_ssz`] and
+    /// Decodes a blinded block whose payload is held by the cluster node that blinded it. Takes the outputs of [`Proposal::to_ssz`] and
     /// [`Proposal::envelope_summary`].
     ///
     /// # Errors
@@ -92,8 +92,8 @@ impl Proposal {
         Ok(proposal)
     }
 
-    /// Reattaches a held payload envelope to this blinded block, without the blobs (Gloas). Returns `None` if the envelope does not belong
-    /// to this block.
+    /// Restores the payload envelope that a cluster node removed when it blinded this block (Gloas). The blobs are not restored. Returns
+    /// `None` if the envelope does not belong to this block.
     pub fn with_envelope(&self, payload: &OwnPayload) -> Option<Proposal> {
         const FOUR_OFFSETS: usize = 16;
         let envelope = payload.envelope().to_ssz();
@@ -115,15 +115,16 @@ impl Proposal {
         self.is_payload_held
     }
 
-    /// Returns the summary of the self-built payload envelope (Gloas), whether this proposal includes the envelope or a node holds it.
+    /// Returns a summary of the block's self-built payload envelope (Gloas). This also works for a blinded block, whose envelope stays with
+    /// the cluster node that blinded it.
     pub fn envelope_summary(&self) -> Option<EnvelopeSummary> {
         let fee_recipient = self.fee_recipient();
         let is_empty = self.is_payload_empty();
         self.own_payload_root().map(|root| EnvelopeSummary { root, fee_recipient, is_empty })
     }
 
-    /// Whether a cluster node blinded this block itself, and `whole` is the full version of it. Also checks that the payload in `whole`
-    /// matches this block's envelope summary.
+    /// Returns true if `whole` is the full version of this block, and this block was blinded by a cluster node rather than by a builder.
+    /// From Gloas on, the two must also agree on the payload envelope's root, fee recipient and emptiness.
     pub fn is_blinded_form_of(&self, whole: &Proposal) -> bool {
         self.is_payload_held
             && !whole.blinded()

@@ -6,7 +6,7 @@ use super::envelope::offsets;
 /// The size of a blob: `FIELD_ELEMENTS_PER_BLOB` elements of 32 bytes.
 pub(crate) const BLOB_BYTES: usize = 131_072;
 
-/// `MAX_BLOB_COMMITMENTS_PER_BLOCK`.
+/// The maximum number of blobs in a block's SSZ list: the spec's `MAX_BLOB_COMMITMENTS_PER_BLOCK`.
 pub(crate) const MAX_BLOBS: usize = 4_096;
 
 /// Splits the SSZ of a container that has `FIELDS` fields of variable size, the last of which is the list of blobs. Returns the SSZ of the

@@ -12,7 +12,7 @@ use crate::{Epoch, Fork};
 pub struct Difference {
     /// The name of the value in the Beacon API.
     pub key: String,
-    /// The value in the known chain configuration.
+    /// The value that this node expects, according to its own chain configuration.
     pub known: String,
     /// The value that the beacon node reported.
     pub reported: String,

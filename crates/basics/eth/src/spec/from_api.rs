@@ -82,8 +82,8 @@ fn check_order(forks: &[ScheduledFork]) -> Result<(), SpecError> {
 /// reports.
 const LONGEST_EPOCH_MS: u64 = 365 * 86_400_000;
 
-/// The latest accepted genesis time, the end of 2099. Timestamps are nanoseconds since 1970, and must not overflow whatever a beacon node
-/// reports.
+/// The latest accepted genesis time, the end of 2099. This limit keeps a beacon node's value from overflowing timestamps, which are
+/// nanoseconds since 1970.
 const LATEST_GENESIS: u64 = 4_102_444_799;
 
 /// The newest fork that every usable beacon node must know.

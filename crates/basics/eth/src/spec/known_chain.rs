@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Difference, Spec};
 use crate::{Epoch, FAR_FUTURE_EPOCH};
 
-/// The maximum number of fork announcements stored per beacon node. A real beacon node makes only a few per year.
+/// The maximum number of scheduled forks that are remembered per beacon node. A real beacon node schedules only a few per year.
 const ANNOUNCEMENTS: usize = 16;
 
 /// A chain's known constants and forks, either built in or stored on disk. No beacon node can change the constants, or the forks up to the
@@ -14,15 +14,16 @@ const ANNOUNCEMENTS: usize = 16;
 pub struct KnownChain {
     /// The configuration that the node followed most recently. Its forks after `settled` may still be postponed or cancelled.
     pub spec: Spec,
-    /// The last epoch up to which the fork schedule can no longer change. It follows finality rather than the clock, because an outdated
-    /// beacon node can run past a fork and report that fork only after an upgrade.
+    /// The last epoch up to which the fork schedule can no longer change. It follows finality rather than the clock. An outdated beacon
+    /// node can miss a fork, and reports that fork only once it is upgraded, when the fork's epoch has already passed.
     pub settled: Epoch,
-    /// The forks after `settled` that the main beacon nodes have scheduled, oldest first.
+    /// The forks that this node's main (not fallback or spare) beacon nodes have scheduled, oldest first. Covers only forks that may still
+    /// change: those after the epoch `settled`.
     pub announcements: Vec<Announcement>,
 }
 
-/// A record that one of the main beacon nodes scheduled a fork. This history is needed because a schedule alone does not show whether a
-/// missing fork was never known or was cancelled.
+/// A record that a main (not fallback or spare) beacon node has scheduled a fork. If a beacon node's current schedule omits a fork, these
+/// records show whether it cancelled the fork or never knew of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// The beacon node's URL, with any secrets removed.
@@ -76,8 +77,9 @@ impl KnownChain {
         std::mem::replace(&mut self.announcements, received) != self.announcements
     }
 
-    /// Chooses the configuration to follow like [`KnownChain::follow_at_start`], but ignores beacon nodes that still schedule a fork that
-    /// has been cancelled or rescheduled. The beacon nodes' fork schedules must be [recorded](Self::record_forks) first.
+    /// Chooses the chain configuration to follow. First drops the beacon nodes with an obsolete schedule, which still lists a cancelled or
+    /// rescheduled fork. Then applies [`KnownChain::follow_at_start`] to the rest. The beacon nodes' fork schedules must be
+    /// [recorded](Self::record_forks) first.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.
         let is_current =
@@ -104,7 +106,7 @@ impl KnownChain {
         })
     }
 
-    /// Checks that a beacon node's configuration has the chain's constants, and the same forks up to the finalized epoch in `settled`.
+    /// Checks that a beacon node's configuration has this chain's constants, and the same forks up to the finalized epoch `self.settled`.
     ///
     /// # Errors
     /// The first [`Difference`].
@@ -132,10 +134,10 @@ impl KnownChain {
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
-    /// Returns the configuration to follow at startup, when this node may have missed a fork.
+    /// Returns the configuration to follow at startup, when the stored schedule may be missing a fork.
     ///
-    /// `follow` keeps the stored schedule as long as any beacon node confirms it, which an outdated beacon node would do. So this method
-    /// trusts the first beacon node's schedule if it only adds a fork that this release knows.
+    /// If the first beacon node's schedule only adds a fork that this release knows, that schedule replaces the stored one before `follow`
+    /// is applied. On its own, `follow` would keep the stored schedule as long as one outdated beacon node confirms it.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let adds_a_fork = |reported: &&Spec| {
             self.admit(reported).is_ok()
@@ -149,8 +151,10 @@ impl KnownChain {
         }
     }
 
-    /// Advances `settled` to the finalized epoch, which makes the forks up to that epoch permanent. `settled` stops short of a fork that
-    /// this release does not know, because a later release that supports the fork must still learn it from the beacon nodes.
+    /// Makes the forks up to the `finalized` epoch permanent, by advancing `self.settled`.
+    ///
+    /// Never advances to the epoch of a fork that this release does not know. A later release must still be able to learn that fork from
+    /// the beacon nodes.
     pub fn settle(&mut self, finalized: Epoch, present: Epoch) {
         let last_known = self.spec.newer_fork.as_ref().map(|newer| Epoch(newer.epoch.0.saturating_sub(1)));
         self.settled = self.settled.max(finalized.min(present).min(last_known.unwrap_or(present)));

@@ -43,10 +43,10 @@ impl Instance {
         true
     }
 
-    /// Broadcasts one PREPARE for this node's own value in round 1, without a leader's proposal, once the value has passed validation.
+    /// Starts round 1 without a leader: broadcasts one PREPARE for this node's own value, once that value has passed validation.
     ///
-    /// This is safe: to peers it looks like a leader that proposed a different value to each node, which QBFT tolerates. Later rounds do
-    /// need a proposal, because only a proposal's justification rules out an earlier decision for another value.
+    /// This is safe, because it is equivalent to a leader proposing a different value to each node, which QBFT tolerates. Later rounds need
+    /// a leader's proposal. Only its justification proves that no earlier round has decided another value.
     pub(super) fn upon_accepted_own_vote(&mut self, out: &mut Vec<Output>) -> bool {
         let round = Round::FIRST;
         if self.round != round {

@@ -13,8 +13,9 @@ impl Instance {
         Some(self.wishes[usize::from(self.me.0)]).filter(|wish| *wish > self.round && !self.decided)
     }
 
-    /// Records a peer's request to skip to `round`, or sends such a request if `from` is this node. If the instance has already decided,
-    /// the peer is sent the proof of the decision instead, as it is after a ROUND_CHANGE.
+    /// Handles a request to skip ahead to `round`. This node's own request is sent to the peers. A peer's request is recorded.
+    ///
+    /// If the instance has already decided, the peer is sent the proof of the decision instead, as after a ROUND_CHANGE.
     pub(super) fn receive_skip(&mut self, from: PeerIndex, round: Round, out: &mut Vec<Output>) {
         if !self.config.has(from) {
             return;
@@ -71,7 +72,8 @@ impl Instance {
         is_new
     }
 
-    /// Returns the highest future round such that at least `nodes` nodes have requested that round or a later one.
+    /// Returns the highest future round that at least `nodes` nodes are willing to skip to. A skip request for a later round also counts
+    /// for the earlier ones.
     fn wished_by(&self, nodes: usize) -> Option<Round> {
         let later = || self.wishes.iter().copied().filter(|wish| *wish > self.round);
         later().filter(|round| later().filter(|wish| wish >= round).count() >= nodes).max()

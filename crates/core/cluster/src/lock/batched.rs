@@ -19,8 +19,8 @@ const REGISTRATIONS_PER_BATCH: usize = 256;
 pub struct BatchContext<'a> {
     /// Runs the checks in parallel.
     pub workers: &'a dyn Workers,
-    /// Cryptographically random bytes, generated after the lock was read. An attacker who can predict them can craft a lock whose errors
-    /// cancel out. The chance of that happening by accident is 1 in 2⁶⁴.
+    /// The seed for batch verification: cryptographically random bytes, generated after the lock was read. An attacker who can predict the
+    /// seed can craft an invalid lock that passes. With a random seed, an invalid lock passes with a probability of 1 in 2⁶⁴.
     pub seed: [u8; 32],
 }
 

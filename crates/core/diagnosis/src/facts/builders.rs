@@ -11,7 +11,7 @@ pub struct BuilderStatus {
     pub are_unlisted: bool,
     /// The peers that use or trust different builders than this node.
     pub differing: BTreeSet<PeerIndex>,
-    /// The nodes without `builder-api`, if they prevent the cluster from signing builder blocks.
+    /// The nodes that have `builder-api` off. Empty if enough other nodes have it on to sign builder blocks.
     pub blocking: BTreeSet<PeerIndex>,
     /// The names of the builders from which this node requests bids.
     pub configured: Vec<String>,
@@ -19,13 +19,14 @@ pub struct BuilderStatus {
     pub has_own_setting: bool,
     /// True if this node requests only locally built blocks.
     pub is_off: bool,
-    /// Whether each peer that has reported uses builders, either by its own setting or by following its peers.
+    /// Whether each peer uses builders. A peer either sets this explicitly, or adopts the majority's setting. Omits peers that have not
+    /// reported yet.
     pub peers: BTreeMap<PeerIndex, bool>,
 }
 
 impl BuilderStatus {
-    /// Returns whether this node has builders off only because `builder-api` is unset, although most peers use builders. `peers` is the
-    /// number of peers. Returns `None` until enough of them have reported.
+    /// Returns true if most peers use builders, but this node does not because its `builder-api` is unset. `peers` is the number of peers.
+    /// Returns `None` until enough of them have reported.
     pub(crate) fn is_left_out(&self, peers: usize) -> Option<bool> {
         let using = self.peers.values().filter(|is_on| **is_on).count();
         let not_using = self.peers.len() - using;

@@ -13,7 +13,7 @@ pub struct BookedBlock {
     pub miss: Option<Miss>,
 }
 
-/// A payment that a builder promised but failed to make, where the cluster still trusts that builder.
+/// A payment that a builder promised but failed to make. The cluster's builder list still accepts that builder's promises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokenTrust {
     /// The slot of the underpaid block.

@@ -28,7 +28,8 @@ impl Stages {
         wanted.iter().any(|stage| self.0.contains_key(stage))
     }
 
-    /// A line for each stage, with the active validators first. `now` is in Unix seconds.
+    /// Returns one line of text per validator lifecycle stage, with the number of validators in it. Active validators come first. `now` is
+    /// in Unix seconds.
     pub(crate) fn lines(&self, now: u64) -> Vec<String> {
         let line = |(stage, (number, next)): (&Stage, &(usize, Option<NextStage>))| {
             let first = if *number == 1 { "" } else { "first " };

@@ -8,25 +8,26 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 pub enum Way {
     /// Traffic is forwarded by the peer with this index in the cluster.
     Peer(usize),
-    /// The relay with this name.
+    /// Traffic is forwarded by the P2P relay with this name.
     Relay(String),
 }
 
-/// The single points of failure in a node's connections to its peers.
+/// Weak points in how this node reaches its peers: peers with only one indirect route, and a change of this node's public IP address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ways {
-    /// The peers, by position, that this node has for some time reached only through a single relay or peer.
+    /// Maps a peer's position to the only relay or peer through which this node reaches it. A peer is listed once that has been the case
+    /// for some time.
     pub sole: BTreeMap<usize, Way>,
     /// Set while the node has no peers and its public IP address seems to have changed.
     pub moved: Option<Move>,
 }
 
-/// A change of this node's public IP address that no peer knows about.
+/// A change of this node's public IP address. The peers know only the old address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     /// Where peers last saw the node.
     pub from: Ipv4Addr,
-    /// The node's current address, according to the router or the beacon node.
+    /// The node's new public address, as reported by the router or by the node's beacon node.
     pub to: SocketAddrV4,
 }
 

@@ -126,8 +126,10 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
     )))
 }
 
-/// Returns the finding for a doppelganger check whose liveness requests are rejected. The check also ends when enough peers attest. So the
-/// finding is a warning if enough nodes can sign, and a failure otherwise.
+/// Returns a finding if the beacon nodes reject the doppelganger check's liveness requests.
+///
+/// Without liveness data, the check can end only when this node sees enough peers attest. So the finding is a warning if enough nodes can
+/// sign, and a failure otherwise.
 pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     let advice = liveness_rejected(facts)?;
     let (level, consequence) = if nodes.able >= facts.needed {

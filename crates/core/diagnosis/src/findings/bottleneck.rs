@@ -1,5 +1,5 @@
-//! Detects a single point of failure in connectivity: a node or relay without which a quorum cannot communicate, even though enough nodes
-//! could still sign.
+//! Detects a single point of failure in connectivity. This is a node or relay that forwards traffic for others. If it failed, enough nodes
+//! would be left to sign, but they could not reach each other.
 
 use crate::facts::{Facts, Way};
 use crate::nodes::Nodes;

@@ -16,8 +16,8 @@ use crate::step::Step;
 use crate::validator_status::Stage;
 use crate::words::{capitalized, seconds};
 
-/// Returns a finding for each past failure that no success or dismissal has cleared, costliest first. Unlike `shown`, this includes
-/// components that also have an ongoing problem.
+/// Returns a finding for each past failure, costliest first. A failure is listed until its component succeeds or the failure is dismissed.
+/// This includes components that also have an ongoing problem, which `shown` omits.
 pub fn remembered(facts: &Facts) -> Vec<Finding> {
     if facts.active == 0 && facts.stages.has([Stage::Exited, Stage::Withdrawn]) && !facts.is_in_sync_committee
     {
@@ -58,8 +58,8 @@ pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     findings
 }
 
-/// Merges the finding for a missed block into the finding that a local beacon node failed to build that block. The operator then sees one
-/// next step instead of two.
+/// Merges two findings about the same block: "the block was missed" and "a local beacon node failed to build it". Only the second is shown,
+/// so the operator sees one next step instead of two.
 fn join_lost_block_with_its_cause(findings: &mut [Finding]) {
     // The lost block comes first.
     let Some((block, others)) = findings.split_first_mut() else { return };

@@ -123,8 +123,9 @@ fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
     causes
 }
 
-/// Returns a name for each kind of Gloas readiness gap in the cluster. A gap on this node is also listed with the prefix "own". So a new
-/// local gap adds a name to the set even if a peer already has the same gap.
+/// Returns a name for each kind of unmet or untested Gloas requirement in the cluster. The Gloas alert uses these names as its causes.
+///
+/// A gap on this node is listed a second time with the prefix "own". So it counts as a new cause even if a peer already has the same gap.
 pub fn gap_names(facts: &Facts) -> BTreeSet<String> {
     let own = GapKinds::of(&facts.gloas_gaps);
     let mut names = BTreeSet::new();

@@ -38,10 +38,10 @@ pub fn of_loss(Loss { rule, advice }: &Loss) -> Finding {
         .because(&advice.cause)
 }
 
-/// Returns a finding if attestations were recently missed and none has succeeded, since the validators are then not known to be earning. An
-/// occasional miss is ignored.
+/// Returns a finding if all recent attestations were missed, because the validators are then not known to be earning. An occasional miss is
+/// ignored.
 ///
-/// Some beacon nodes do not report rewards. A low success rate in recent epochs then also counts, if there were enough duties.
+/// Some beacon nodes do not report rewards. Without reward data, a low success rate over enough recent attestations is reported too.
 fn recent_misses(facts: &Facts) -> Option<Finding> {
     const MANY: usize = 100;
     const HEALTHY_PERCENT: usize = 98;
@@ -116,9 +116,10 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// Returns the finding for a node that does not use builders although most peers do. A node without a `builder-api` setting adopts only
-/// values that peers have set explicitly, not values that they adopted too. So without this finding, a joining operator might never enable
-/// builders.
+/// Returns a finding if most peers use builders but this node does not.
+///
+/// A node without a `builder-api` setting follows only the peers that have set it explicitly. Most peers may have no explicit setting
+/// either. So without this finding, a joining operator might never enable builders.
 pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     let own = &facts.nodes[facts.me];
     // The next peer to connect may switch them on, and `builders_off` has the same fix.

@@ -104,8 +104,8 @@ pub fn backup_advice(need: BackupNeed) -> Advice {
     }
 }
 
-/// If the finding advises making a suggestion and one of that kind is already open, points to the open one instead. A second suggestion of
-/// the same kind would block the first one's approvals.
+/// If the finding advises suggesting a cluster change, and a suggestion of that kind is already open, points the operator to the open one
+/// instead. A second suggestion would compete with the first and block its approvals.
 pub(super) fn defer_to_open_suggestion(finding: &mut Finding, facts: &Facts) {
     for change in facts.changes.iter().filter(|change| !change.is_closed) {
         // A node whose key shares have expired gets no more updates on its suggestions.
@@ -131,8 +131,8 @@ fn next_step(change: &Change, facts: &Facts) -> String {
     }
 }
 
-/// Returns the deadline for acting on a suggestion, in Unix seconds. A builder list is needed when Gloas starts, even if its suggestion
-/// expires later.
+/// Returns the deadline for acting on a suggested cluster change, in Unix seconds. This is normally when the suggestion expires. For a
+/// builder list, it is the start of Gloas if that comes sooner, because the list is needed by then.
 fn deadline_s(change: &Change, facts: &Facts) -> u64 {
     match facts.gloas_begins {
         Some(begins) if change.kind == ChangeKind::Builders && facts.now < begins => {

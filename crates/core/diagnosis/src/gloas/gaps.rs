@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// A program that a node's block proposals depend on. The discriminants are bit positions in the peer info, so they must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
-    /// A beacon node, including a fallback or a spare.
+    /// A beacon node in any role: main, fallback, or spare (used only while too few others are usable).
     BeaconNode = 0,
     /// An external validator client.
     ValidatorClient = 1,
@@ -40,8 +40,8 @@ impl Component {
     }
 }
 
-/// Whether a Gloas requirement is known to be unmet, or could not be tested. In the `GapKinds` bit set, a gap's bit index is this
-/// discriminant plus that of the gap's component.
+/// Whether a Gloas requirement is known to be unmet, or could not be tested. The discriminants are offsets into the `GapKinds` bit set: a
+/// gap's bit index is `grade + component`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
     /// The component does not meet the requirement.
@@ -58,7 +58,7 @@ pub enum Grade {
 pub enum Gap {
     /// The validator client uses the wrong fee recipient. The fields are the actual address and the expected one.
     ClientFeeRecipient(Address, Address),
-    /// The validator client uses the first gas limit instead of the second.
+    /// The validator client uses the wrong gas limit. The fields are the actual limit and the expected one.
     ClientGasLimit(u64, u64),
     /// The validator client did not sign proposer preferences for its latest proposal.
     ClientSignsNoPreferences,
@@ -94,7 +94,8 @@ pub enum Gap {
     BuilderKeyInactive(String, PublicKeyBytes),
     /// No beacon node serves the chain's builder list, so this builder's keys are untested.
     BuilderKeysNotServed(String),
-    /// The beacon nodes' builder lists are unusable, so this builder's keys are untested.
+    /// The beacon nodes returned no usable list of the builders on the chain, so this builder's configured keys could not be checked
+    /// against it.
     BuilderKeysUnusable(String),
     /// The cluster trusts builders' promised payments, but this node has no execution client to verify them.
     NoExecutionClient,
@@ -153,8 +154,8 @@ impl Gap {
         }
     }
 
-    /// Returns true if this gap can be a permanent false positive on a component that is ready for Gloas. The operator could never clear an
-    /// alert about such a gap.
+    /// Returns true if a component may show this gap forever, even though it is ready for Gloas. The operator could never clear an alert
+    /// about such a gap.
     pub fn is_inconclusive(&self) -> bool {
         matches!(self, Gap::BeaconNodeRefusesTest(_))
     }

@@ -24,9 +24,11 @@ impl Observations {
 
     /// Returns whether the node could perform the duties of all `validators` in its lock if they were deposited now.
     ///
-    /// This differs from readiness in two ways. A missing key share or signer counts even before any duty is missed. And the rollback
-    /// check's wait after startup is ignored once peers and the chain head have confirmed the node's clock. That wait then ends by itself
-    /// before the chain can activate a validator.
+    /// This differs from readiness in two ways:
+    ///
+    /// - A missing key share or signer counts even before any duty is missed.
+    /// - The startup wait for the slashing database's rollback check is ignored, once peers and the chain head have confirmed the node's
+    ///   clock. That wait then ends before the chain can activate a validator.
     ///
     /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. Until a validator is active, the
     /// node cannot see whether that client is running and has all key shares.
@@ -38,7 +40,8 @@ impl Observations {
         self.signers.as_ref().map(|signers| signers.validator_count() >= validators)
     }
 
-    /// Whether the node's signers are known to be unable to sign for some of its `validators`, before any duty shows that.
+    /// Whether the node's signers are known to be unable to sign for some of its `validators`. This can be true even before a duty is
+    /// missed.
     pub(crate) fn cannot_sign_for_all(&self, validators: usize) -> bool {
         let may_client_sign = self.has_validator_api && self.silent_signers.is_empty();
         let is_loading = self.starting_signers > 0 || self.opened_keystores.is_some();
@@ -46,8 +49,10 @@ impl Observations {
             || (self.lacks_own_share(validators) && !is_loading && !may_client_sign && !self.has_signed)
     }
 
-    /// Returns true if the node may be unable to sign even though it reports ready. Either the rollback check still holds back some blocks
-    /// or attestations after startup, or the node relies on a validator client that has not signed anything yet.
+    /// Returns true if the node may be unable to sign even though it reports ready. There are two cases:
+    ///
+    /// - The startup check against a rolled-back slashing database still blocks some proposals or attestations.
+    /// - The node relies on a validator client that has not signed anything yet.
     pub(crate) fn is_unproven(&self, validators: usize, now: Time, spec: &Spec) -> bool {
         let slot = spec.slot_at_ns(now.0);
         let epoch = spec.epoch_of(slot);
@@ -82,7 +87,7 @@ impl Observations {
             && self.signers.as_ref().is_some_and(|own| own.depends_on(&self.silent_signers))
     }
 
-    /// Returns the validators that no signer is signing for, grouped by the name of the responsible signer.
+    /// Returns the validators whose signatures are missing, grouped by the name of the signer that should produce them.
     pub fn unsigned(&self, now: Time, spec: &Spec) -> BTreeMap<String, Vec<GroupKey>> {
         let mut by_signer: BTreeMap<String, Vec<GroupKey>> = BTreeMap::new();
         for key in self.unsigned_keys(spec.epoch_of(spec.slot_at_ns(now.0))) {

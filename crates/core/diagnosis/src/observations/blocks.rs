@@ -77,8 +77,8 @@ impl Observations {
         }
     }
 
-    /// Records whether a block paid its fees. If it paid in full, earlier fee failures are cleared for two components only: the block's
-    /// builder, and the node that chose the block.
+    /// Records whether a block paid its fees. Full payment clears earlier fee failures, but only those of the block's builder and of the
+    /// node that chose the block.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
         let builder =
             builder.filter(|name| self.builders.configured.contains(name)).cloned().map(Component::Builder);

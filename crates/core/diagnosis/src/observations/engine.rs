@@ -10,8 +10,8 @@ use slashing::Rejection;
 use super::Observations;
 use crate::risk::Risk;
 
-/// For how many epochs a `Risk` that the engine has observed stays active after its last occurrence. One epoch is too short, because a
-/// validator attests once per epoch, in any of its slots.
+/// For how many epochs a `Risk` is still reported after the engine last saw a sign of it. One epoch is too short, because a validator
+/// attests once per epoch, in any of its slots.
 const SIGN_EPOCHS: i64 = 2;
 
 impl Observations {

@@ -10,11 +10,11 @@ use crate::gloas::{Gap, Grade};
 pub enum GloasTest {
     /// Whether a remote signer supports all Gloas message types.
     RemoteSigner(usize),
-    /// Whether the validator client has the cluster's settings, and signs what a proposal needs.
+    /// Whether the validator client uses the cluster's fee recipient and gas limit, and signs proposer preferences and bid requests.
     ValidatorClient,
     /// Whether a beacon node has scheduled the fork and serves its API routes.
     BeaconNode(usize),
-    /// Whether the listed keys belong to builders on the chain.
+    /// Whether the keys in the cluster's builder list belong to builders on the chain.
     BuilderKeys,
     /// Whether the builders respond.
     BuildersRespond,
@@ -49,8 +49,8 @@ impl GloasResults {
         self.0.insert(test, Some(gaps.to_vec())).flatten().unwrap_or_default()
     }
 
-    /// Returns the gaps that the operator can act on. Inconclusive tests of a beacon node that `is_failing` are omitted, because its own
-    /// finding explains why it cannot be tested.
+    /// Returns the unmet or untested Gloas requirements that the operator can act on. Omits the untested ones of a beacon node for which
+    /// `is_failing` returns true, because that beacon node's failure is reported separately.
     pub(super) fn gaps(&self, is_failing: impl Fn(usize) -> bool) -> Vec<Gap> {
         let mut shown = Vec::new();
         for (test, gaps) in &self.0 {

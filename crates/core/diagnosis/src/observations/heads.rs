@@ -7,7 +7,7 @@ use eth::{Slot, Spec};
 /// many were late. A few blocks are always late for the whole network.
 const OFTEN_LATE: u32 = 16;
 
-/// Tracks which of the latest blocks arrived late, measured at whichever beacon node had them first.
+/// Tracks which of the latest blocks arrived late. A block's arrival time is when the first of this node's beacon nodes had it.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
     latest: Slot,

@@ -28,7 +28,8 @@ struct Link {
 }
 
 impl Liveness {
-    /// Records one poll of the connected peers. Each peer comes with its total number of responses so far.
+    /// Records one liveness poll of the connected peers. Each peer comes with the total number of status messages and ping responses that
+    /// it has sent so far.
     pub fn look(&mut self, connected: impl Iterator<Item = (PeerIndex, u64)>, now: Time) {
         let link = |(peer, responses)| {
             let link = match self.0.get(&peer).copied() {
@@ -44,7 +45,7 @@ impl Liveness {
         self.0 = connected.map(link).collect();
     }
 
-    /// Whether the peer is connected and gives signs of life.
+    /// Whether the peer is connected and has recently sent a status message or a ping response.
     pub(crate) fn is_responding(&self, peer: PeerIndex) -> bool {
         self.0.get(&peer).is_some_and(|link| link.quiet_looks < SILENT_AFTER)
     }

@@ -17,7 +17,7 @@ const KEPT_SLOTS: usize = 256;
 pub(crate) struct Outages {
     /// When a quorum of connections was lost and when it was restored, newest first.
     spans: VecDeque<(Time, Option<Time>)>,
-    /// The slots in which enough nodes were connected, but some of them were silent or still starting.
+    /// The slots in which a quorum was connected, but too few nodes could sign because some were unresponsive or still starting.
     slots: BTreeSet<Slot>,
 }
 

@@ -9,8 +9,8 @@ use wire::charon::{Ability, PeerInfo};
 
 use crate::gloas::GapKinds;
 
-/// The maximum age difference between two `PeerInfo` reports from one peer that arrive out of order. If a report seems older than that, the
-/// peer's clock was set back.
+/// The most by which two `PeerInfo` reports from one peer can be reordered in transit. If a report's timestamp is further behind the
+/// previous one, the peer's clock was set back.
 const MAX_REORDERING_NS: i64 = 10_000_000_000;
 
 /// The latest report and nickname of each peer. They are kept when the peer disconnects, because the disconnect event may arrive after the
@@ -54,15 +54,15 @@ pub(crate) struct PeerReport {
     pub(crate) last_fork_epoch: Option<Epoch>,
     /// The peer's components that are not known to be ready for Gloas.
     pub(crate) gloas_gaps: GapKinds,
-    /// The latest slot in which the peer failed to sign, among the failures that its operator has since dismissed as fixed.
+    /// The latest slot with a signing failure that the peer's operator has since dismissed as fixed.
     pub(crate) repaired_slot: Option<Slot>,
     /// When the peer's process started, in Unix seconds by its own clock.
     pub(crate) started_s: u64,
 }
 
 impl PeerReports {
-    /// Records what a peer reports about itself, unless a later report has already arrived. Responses and announcements use separate
-    /// streams, so they can overtake each other.
+    /// Records what a peer reports about itself, unless a later report has already arrived. A peer sends reports both on request and
+    /// unprompted. The two use separate streams, so they can overtake each other.
     pub fn insert(&mut self, peer: PeerIndex, info: &PeerInfo) {
         let is_outdated = self.0.get(&peer).is_some_and(|(_, latest)| {
             let age_ns = latest.sent_at_ns.saturating_sub(info.sent_at_ns);

@@ -30,16 +30,16 @@ struct Lines {
     uplink_mbit: Option<u32>,
 }
 
-/// The time budget for a block, and the size of a full block.
+/// What a block proposal requires of the cluster's network: the time available, and the size of an unblinded block.
 #[derive(Clone, Copy)]
 struct Demands {
-    /// The time available between building a block and publishing it.
+    /// The time that the nodes have to agree on a block and sign it, after it is built and before it must be published.
     time: Duration,
     full_kib: u64,
 }
 
-/// How blocks are sent between the nodes. `FullBlocks` and `Charon` are slower than `Fast`, and their strings name the nodes that force the
-/// cluster to use them.
+/// How blocks are sent between the nodes. `FullBlocks` and `Charon` are slower than `Fast`. Their strings name the nodes that cause the
+/// slower mode.
 enum Protocol {
     /// The node is not running, so its peers' software is unknown.
     Unknown,
@@ -67,7 +67,7 @@ pub(super) fn finding(member: &Member, spec: Option<&Spec>, now: u64) -> Finding
 }
 
 impl Demands {
-    /// The time budget and full block size on mainnet before Gloas.
+    /// The values on mainnet before Gloas: the time to agree on and sign a block, and the size of an unblinded block.
     const USUAL: Demands = Demands { time: Duration::from_millis(2500), full_kib: FULL_KIB };
 
     fn at(now: u64, spec: &Spec) -> Demands {

@@ -10,7 +10,7 @@ use crate::step::Step;
 /// A head that trails another by at least this many slots counts as behind. One block may always still be propagating.
 const BEHIND_SLOTS: u64 = 2;
 
-/// A beacon node this many slots behind counts as far behind. This many consecutive slots are rarely empty.
+/// A beacon node this many slots behind counts as far behind. Empty slots rarely explain such a long gap.
 const FAR_BEHIND_SLOTS: u64 = 5;
 
 /// During this many slots at the start of an epoch, a late block can make the beacon nodes' targets differ.

@@ -34,7 +34,7 @@ impl Finding {
         Finding { topic, ..self }
     }
 
-    /// Sets the short summary that is shown if all is well.
+    /// Sets the short text that `phalanx check` shows in this topic's row when the topic has no problems.
     pub(super) fn in_brief(self, brief: impl Into<String>) -> Finding {
         Finding { brief: brief.into(), ..self }
     }

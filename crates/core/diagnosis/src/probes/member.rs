@@ -47,7 +47,7 @@ pub struct Member {
     pub running_node: Option<RunningNode>,
 }
 
-/// The state in which a starting node would find the slashing protection database.
+/// The state of the slashing protection database, and whether a node could start with it.
 pub enum Ledger {
     /// The ledger does not exist yet, and the first start can create it.
     ToBeCreated,

@@ -48,7 +48,7 @@ pub enum Reach {
     NoAddress,
     /// None of these host names can be resolved.
     Unresolved(Vec<String>),
-    /// None of these addresses responds.
+    /// The peer does not respond at any of its known addresses, which are listed here.
     Silent(Vec<String>),
 }
 

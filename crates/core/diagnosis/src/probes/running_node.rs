@@ -24,7 +24,7 @@ pub struct RunningNode {
     pub starting_title: Option<String>,
 }
 
-/// What the metrics of every release report about a node and its peers. Metrics identify nodes by name.
+/// Facts about a running node and its peers, read from the node's metrics, which every release serves. Metrics identify nodes by name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeMetrics {
     /// The numeric code of the node's [`Readiness`]. A later release may report codes that this one does not know.
@@ -115,7 +115,7 @@ impl RunningNode {
         self.own_beacon_nodes().find(|own| own.name == name)?.built_slot
     }
 
-    /// Whether the node's verdict has a finding about this operator's node.
+    /// Whether the running node's status reports a problem with the peer that `operator` runs.
     pub(super) fn reports_failure_of(&self, operator: &str) -> bool {
         let verdict = &self.status.verdict;
         let position = verdict.nodes.iter().position(|node| node.operator == operator);

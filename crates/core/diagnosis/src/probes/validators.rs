@@ -11,7 +11,8 @@ use crate::step::Step;
 pub struct Validators {
     /// The number of active validators, if the node has run before and is now stopped.
     pub active_while_stopped: usize,
-    /// Whether the node still has to finish the check that follows a restore. That check usually ends once its peers attest.
+    /// Whether the node was restored from a backup and has not finished its doppelganger check yet. That check usually ends once the node's
+    /// peers attest.
     pub is_restored: bool,
     /// Each beacon node's response to a liveness request, if a doppelganger check is pending.
     pub liveness: Vec<(String, Liveness)>,

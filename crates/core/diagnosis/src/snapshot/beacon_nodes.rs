@@ -57,8 +57,8 @@ impl BeaconNodes {
         })
     }
 
-    /// Weakens the line in `exposure` that says no single client bug can stop the cluster, so that it only rules out an invalid fork. The
-    /// stronger statement holds only while all nodes are working.
+    /// Updates the text in `exposure` for a cluster with failed nodes. Removes the claim that no single client bug can stop the cluster,
+    /// which holds only while all nodes are working. Keeps the claim that no such bug can lock the cluster onto an invalid fork.
     pub(super) fn note_failed_nodes(&mut self) {
         for line in self.exposure.lines.iter_mut().filter(|line| *line == words::NO_HARM) {
             words::NO_WRONG_FORK.clone_into(line);

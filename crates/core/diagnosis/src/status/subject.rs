@@ -23,13 +23,14 @@ pub enum Subject {
     NotReady,
     /// The beacon nodes are on different sides of a chain split.
     Split,
-    /// A node cannot attest because it requires two different clients per layer to agree on checkpoints (the two-client rule).
+    /// A node cannot attest because it enforces the two-client rule. That rule requires two different consensus clients and two different
+    /// execution clients to agree on the checkpoints.
     TwoClientRule,
     /// The chain is not finalizing.
     Finality,
     /// No beacon node is importing blocks.
     Stall,
-    /// This node depends on a single peer or relay to reach a quorum.
+    /// This node can reach a quorum only through one peer or relay that forwards its messages.
     Relayed,
     /// The other nodes can reach a quorum only because this node forwards their messages.
     Relaying,
@@ -81,7 +82,7 @@ pub enum Subject {
     Building(usize),
     /// One of this node's beacon nodes did not accept the latest block or payload.
     Publishing(usize),
-    /// A node did not sign its latest infrequent duty, such as a block proposal.
+    /// The node at this position failed to sign the last time that it had a rare duty, such as a block proposal.
     Unsigned(usize),
     /// The chain's blocks keep arriving after the attestations are due.
     LateHeads,
@@ -100,7 +101,7 @@ pub enum Subject {
     Starting,
     /// `phalanx check` found that the node is not running, although validators are active.
     Stopped,
-    /// A subject from another release that this one does not recognise.
+    /// A kind of finding that another release reported, and that this release does not recognise.
     #[default]
     Unknown,
 }

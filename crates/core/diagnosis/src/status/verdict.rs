@@ -107,7 +107,7 @@ pub struct Finding {
     pub title: String,
     /// Why the problem occurred, as far as this node knows.
     pub cause: String,
-    /// What the problem costs.
+    /// The problem's effect, such as missed duties or lost rewards.
     pub consequence: String,
     /// What the operator should do next.
     pub step: String,
@@ -266,7 +266,7 @@ pub enum NodeState {
     Starting,
     /// The reporting node has no connection to the node.
     Disconnected,
-    /// The node runs a different cluster lock, so either it or the reporting node is missing key shares.
+    /// The node runs a different cluster lock from the reporting node. One of the two is missing the key shares of the current lock.
     OtherLock,
     /// The connection to the node is open, but it does not respond to pings.
     Silent,

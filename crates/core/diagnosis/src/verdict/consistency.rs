@@ -1,4 +1,4 @@
-//! Tests that no combination of facts produces a verdict whose lines contradict each other.
+//! Tests that `diagnose` never produces a self-contradictory status, whatever combination of `Facts` it gets.
 
 use duty::DutyKind;
 use duty::beacon_nodes::Condition;

@@ -70,7 +70,7 @@ impl LockDraft {
         }
     }
 
-    /// Returns one `SignedObject::Deposits` for each deposit amount. Each object holds the index of its amount.
+    /// Returns `SignedObject::Deposits(i)` for each index `i` in the list of deposit amounts.
     pub(super) fn deposits(&self) -> impl Iterator<Item = SignedObject> + use<> {
         // `messages` has one entry per validator. Every new validator has one deposit for each amount, so count the first validator's
         // deposits.

@@ -63,8 +63,9 @@ impl Stage {
 }
 
 impl Plan {
-    /// Returns the number that identifies `stage` in messages between nodes. That number is the stage's position in this ceremony, from 0.
-    /// If this ceremony skips the stage, returns the stage's position in a ceremony that makes new keys.
+    /// Returns the number that identifies `stage` in messages between nodes: its zero-based position among this ceremony's stages.
+    ///
+    /// Some ceremonies skip stages, as resharing skips the deposits. For a skipped stage, this falls back to `Stage::step`.
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         position.map_or(stage.step(), |index| index as u64)

@@ -26,9 +26,10 @@ pub enum PedersenMessage {
     Responses(Responses),
     /// The disputed shares, revealed by their dealer.
     Justifications(Justifications),
-    /// The public key of a member's new share. The message does not name the validator. To find the validator, the receiver compares the
-    /// key with the keys that it expects. A departing operator sends `None` once per validator. The receiver only counts these `None`
-    /// messages.
+    /// The public key of the sender's new share of one validator. The message does not name the validator, so the receiver compares the key
+    /// with the keys that it expects.
+    ///
+    /// A departing operator gets no new shares, and sends `None` once per validator instead. The receiver only counts those messages.
     ShareKey(Option<[u8; 48]>),
 }
 
@@ -59,9 +60,9 @@ pub struct Deal {
 /// A member's report on whether each dealer's share was valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Responses {
-    /// Identifies the member that sends the responses. The value is that member's new share number minus one.
+    /// The operator that reports on the shares it has received. It is identified by its share number in the new cluster, minus one.
     pub member: u32,
-    /// One response for each dealer.
+    /// For each dealer (an operator that hands out shares), whether its share was valid.
     pub responses: Vec<Response>,
     /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,

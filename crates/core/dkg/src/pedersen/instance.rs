@@ -311,7 +311,8 @@ impl Instance {
         self.received.missing(plan)
     }
 
-    /// Drops all state except the keys. Call this once all operators have their shares of this validator.
+    /// Drops all protocol state, and keeps only the result: the validator's public keys and this node's secret share. Call this once every
+    /// operator has its share of this validator's key.
     pub(super) fn drop_all_but_keys(&mut self) {
         let keys = self.keys.take();
         *self = Instance { keys, is_finished_by_all: true, ..Instance::new(self.validator, self.session) };

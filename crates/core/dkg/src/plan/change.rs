@@ -63,10 +63,11 @@ pub enum Change {
     },
 }
 
-/// Whether Charon nodes may take part in a change, which limits the protocol features that the ceremony can use.
+/// Which clients take part in a ceremony that modifies a cluster. With Charon nodes, the ceremony can use fewer protocol features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compatibility {
-    /// Only Phalanx nodes take part. They agree on a last epoch for the old shares, and process several validators at a time.
+    /// Only Phalanx nodes take part. They agree on the last epoch in which the old key shares may sign, and the ceremony works on several
+    /// validators' keys in parallel.
     PhalanxOnly,
     /// Charon nodes may take part, so only messages that Charon supports are used.
     WithCharon,

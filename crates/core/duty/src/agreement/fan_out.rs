@@ -10,9 +10,9 @@ use crate::{BeaconNodeId, FetchInfo, Value};
 /// The requests to several beacon nodes for one duty's value.
 #[derive(Debug, Default)]
 pub(crate) struct FanOut {
-    /// When the fan-out started. `None` once a value was chosen, or none could be obtained.
+    /// When this node started to query its beacon nodes in parallel. `None` once a response was chosen, or none could be obtained.
     pub(crate) since: Option<Time>,
-    /// When to re-evaluate the fan-out, even if no response has arrived.
+    /// When to reconsider which beacon node to query or whose response to use, even if no further response has arrived.
     pub(crate) check_at: Option<Time>,
     requests: BTreeMap<BeaconNodeId, Request>,
 }
@@ -27,8 +27,8 @@ pub(crate) struct Request {
     pub(crate) tries: u8,
     /// When the request ended. `None` while it is in flight.
     pub(crate) ended_at: Option<Time>,
-    /// The beacon node's latest response since the beacon nodes were last queried in parallel (the current fan-out). A later request does
-    /// not discard this response while in flight, or by failing.
+    /// The beacon node's latest response in the current round of parallel queries. It is kept while a later request is in flight, and also
+    /// if that request fails.
     pub(crate) response: Option<(Value, FetchInfo)>,
 }
 
@@ -79,7 +79,8 @@ impl FanOut {
         self.request(source)?.response.as_ref()
     }
 
-    /// Ends the parallel query of the beacon nodes, and returns the response from `source`. The other responses are discarded.
+    /// Ends the parallel requests for the duty's attestation data or block, and returns the response of beacon node `source`. The other
+    /// responses are discarded.
     pub(crate) fn choose(&mut self, source: BeaconNodeId) -> Option<(Value, FetchInfo)> {
         let response = self.requests.get_mut(&source)?.response.take();
         self.close();

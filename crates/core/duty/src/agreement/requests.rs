@@ -14,7 +14,8 @@ const BETWEEN_PASSES_MS: i64 = 1_000;
 /// and as many after it, and its requests may arrive twice after a reconnection.
 const TOO_MANY: u8 = 8 * PASSES;
 
-/// The value requests of one consensus instance. Both maps are bounded by the number of values that the instance's votes may refer to.
+/// Tracks one consensus instance's requests for missing values, both to and from peers. Its size is bounded by the number of values that
+/// the instance's votes may refer to.
 #[derive(Debug, Default)]
 pub(crate) struct ValueRequests {
     wanted: BTreeMap<Hash, Wanted>,
@@ -34,11 +35,11 @@ struct Wanted {
 /// The next step in fetching a missing value from peers.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Search {
-    /// Request the value from this peer.
+    /// Ask this peer for the missing consensus value.
     Request(PeerIndex),
     /// The value was requested once from each of these peers, and none has sent it.
     NoResponse(Vec<PeerIndex>),
-    /// There is nothing to do now.
+    /// No request for the missing value is due yet.
     Wait,
 }
 
@@ -65,14 +66,16 @@ impl ValueRequests {
         self.wanted.retain(|hash, _| keep(hash));
     }
 
-    /// Stops fetching all values except the decided one. If every peer has already been asked for that value without success, its fetch
-    /// state is dropped too, so that fetching can start over. After a decision, f + 1 honest nodes have the value.
+    /// Stops fetching all values except the decided one.
+    ///
+    /// If every peer has already been asked for the decided value without success, that search is reset so that it can start over. Another
+    /// attempt is worthwhile, because after a decision f + 1 honest nodes have the value.
     pub(crate) fn keep_only(&mut self, decided: Hash) {
         self.wanted.retain(|hash, wanted| *hash == decided && wanted.passes == 0);
     }
 
-    /// Returns each missing value with the peers whose response to a request for it is overdue. Omits values for which the first pass,
-    /// which asks each peer once, has already ended.
+    /// Returns each missing value, with the peers that were asked for it and have not delivered it in time. Omits a value once every peer
+    /// has been asked for it without success.
     pub(crate) fn overdue(&self) -> impl Iterator<Item = (Hash, &[PeerIndex])> {
         let first = self.wanted.iter().filter(|(_, wanted)| wanted.passes == 0);
         first.filter_map(|(hash, wanted)| Some((*hash, wanted.requested.split_last()?.1)))

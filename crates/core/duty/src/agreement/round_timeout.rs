@@ -11,18 +11,19 @@ const MOST_DOUBLINGS: u32 = 10;
 pub(crate) struct RoundTimeout {
     /// Whether this node asks its peers to skip rounds that time out.
     ///
-    /// Once set, this stays set for the instance. After rounds were skipped, the current round's regular deadline is far in the future. If
-    /// skipping could be turned off, a peer could make the cluster wait for that deadline by claiming to speak only Charon's protocol.
+    /// Once set, this stays set for the instance, even if a Charon-only peer appears. Deadlines are absolute, so after skipped rounds the
+    /// current round's deadline is far away. A peer could otherwise make the cluster wait that long, just by claiming to be Charon-only.
     pub(crate) is_on: bool,
     /// When to check again whether the timeout has expired.
     pub(crate) check_at: Option<Time>,
     /// The current round and its proposal, and when this node first saw that combination.
     progress: Option<((Round, Option<Hash>), Time)>,
-    /// How many times the timeout had to double in earlier instances of this kind of duty.
+    /// How many times the base timeout is doubled from the start. This is carried over from earlier consensus instances of this kind of
+    /// duty.
     remembered: u32,
     /// The number of rounds in which the timeout has expired.
     exhausted: u32,
-    /// The smallest number of consecutive leaders that must include an honest one: f + 1.
+    /// f + 1. Any this many consecutive leaders include an honest one.
     leaders: u32,
 }
 
@@ -44,7 +45,8 @@ impl RoundTimeout {
         self.progress.filter(|((latest, _), _)| *latest == round).map(|(_, since)| since)
     }
 
-    /// Returns the timeout of the current round. It doubles after every f + 1 expiries, because one of those rounds had an honest leader.
+    /// Returns the timeout of the current round. It doubles each time that f + 1 rounds have timed out. One of those rounds had an honest
+    /// leader, so the timeout is probably too short.
     pub(crate) fn length_ns(&self, first_ns: i64) -> i64 {
         first_ns.saturating_mul(1 << self.doublings())
     }
@@ -57,8 +59,8 @@ impl RoundTimeout {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
-    /// Records that the QBFT timer ended a round. If the skip timeout was still running, it counts as expired. The timeout doubles only
-    /// after expiries, so it could otherwise never grow beyond the QBFT round length.
+    /// Records that the QBFT timer ended a round. If this node's own timeout for skipping the round was still running, it counts as
+    /// expired. Only expiries make that timeout double, so without this rule it could never grow beyond the QBFT round length.
     pub(crate) fn outlast_round(&mut self) {
         if self.check_at.take().is_some() {
             self.run_out();
@@ -68,9 +70,11 @@ impl RoundTimeout {
     /// Returns the number of timeout doublings that the next instance starts with. `first_ns` is the base timeout, and `took_ns` is how
     /// long the deciding round took.
     ///
-    /// The result is the fewest doublings that cover `took_ns`, so rounds lost to an outage do not raise it. It is at most one below the
-    /// number that this instance started with. It never exceeds this instance's current number, so a Byzantine leader cannot raise it by
-    /// delaying its round to the last moment.
+    /// The result is the fewest doublings that cover `took_ns`, so rounds lost to an outage do not raise it. Two limits apply:
+    ///
+    /// - It drops by at most one per instance.
+    /// - It never exceeds this instance's current doublings, so a Byzantine leader cannot raise it by delaying its round to the last
+    ///   moment.
     pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
         let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
         (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())

@@ -5,8 +5,8 @@ use qbft::{Extra, LeaderOrder, Role, Round, Time, Timer};
 use crate::window::Window;
 use crate::{Duty, DutyKind};
 
-/// The minimum time per leader for honest differences between beacon nodes to resolve. Validation stays strict for at least f + 1 times
-/// this long.
+/// How long beacon nodes are given to converge, per consensus leader. For at least f + 1 times this long, validation does not tolerate
+/// differences between beacon nodes.
 const GRACE_PERIOD_MS: u64 = 1_000;
 
 /// The consensus configuration: who leads each round, when rounds end, and how values are sent between nodes.
@@ -20,8 +20,8 @@ pub struct ConsensusRules {
     pub block_extra: Extra,
     /// The newest protocol that this node supports.
     pub protocol: Protocol,
-    /// Whether this node's validator client signs only full blocks. If so, no node in the cluster blinds a block while this node is
-    /// connected.
+    /// Whether this node's validator client cannot sign blinded blocks. Leaders normally blind their blocks before sending them, but none
+    /// does while such a node is connected.
     pub needs_full_blocks: bool,
 }
 
@@ -30,8 +30,8 @@ pub struct ConsensusRules {
 pub enum Protocol {
     /// Only Charon's protocol, as in earlier releases: every message carries the values that it refers to, and only the timer ends rounds.
     Charon,
-    /// Both Charon's protocol and the fast protocol. The node uses the fast protocol's rules while no connected peer is Charon-only
-    /// (docs/protocol/fast-protocol.md).
+    /// The node supports Phalanx's fast protocol as well as Charon's. It uses the fast protocol unless a connected peer supports only
+    /// Charon's (docs/protocol/fast-protocol.md).
     Fast,
 }
 
@@ -57,25 +57,23 @@ impl ConsensusRules {
     }
 }
 
-/// Returns the number of rounds before validation may start to tolerate honest differences between beacon nodes. This is f + 1 rounds, one
-/// per leader. If rounds are shorter than a second, it is enough rounds to fill f + 1 seconds, because beacon nodes do not catch up faster
-/// when rounds are shorter.
+/// Returns the number of rounds before validation may tolerate honest differences between beacon nodes. This is at least f + 1 rounds, one
+/// per leader. The rounds must also add up to at least f + 1 seconds, because shorter rounds do not make beacon nodes catch up faster.
 pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     let leaders = qbft::faults(config.peers) as u64 + 1;
     leaders.max((leaders * GRACE_PERIOD_MS).div_ceil(config.timer.round_ms.max(1).into()))
 }
 
-/// Returns the timer's deadline for the last of the [`strict_rounds`]. Validation stays strict until then, even if those rounds are
-/// skipped.
+/// Returns the time until which validation tolerates no differences between beacon nodes. This is the timer's deadline for the last of the
+/// [`strict_rounds`], even if those rounds are skipped.
 pub(super) fn strict_until(config: &qbft::Config) -> Time {
     config.timer.deadline(Round::new(strict_rounds(config)).unwrap_or(Round::FIRST), false)
 }
 
-/// Returns the minimum time that must be left in a round, once a quorum has entered it, for the leader to have had a fair chance to
-/// propose.
+/// Returns the minimum time that a leader needs for a fair chance to propose, counted from when a quorum enters its round.
 ///
-/// A proposal doubles its round's timer. Deadlines are absolute, so this uses up the time of the following rounds, whose leaders get no
-/// chance. The first round with any time left has at least half a round length, so this bound is slightly less than half.
+/// This is slightly less than half a round. A proposal doubles its round's timer, which uses up the time of the following rounds, so their
+/// leaders get no chance. The first round with any time left has at least half a round, and must count.
 pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
     i64::from(config.timer.round_ms) * 2 / 5
 }

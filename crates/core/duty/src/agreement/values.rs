@@ -6,8 +6,9 @@ use qbft::{Hash, Kind, Message, PeerIndex};
 
 use crate::{DutyFault, Reason, Value};
 
-/// The quota, in bytes, for the consensus values whose hashes one peer was the first to sign, summed over all undecided duties. It fits two
-/// messages of the maximum size. An honest peer would exceed it only with blocks of many megabytes while no duty is being decided.
+/// Each peer's memory quota for consensus values, in bytes, summed over all undecided duties. A value is charged to the first peer that
+/// signed its hash. The quota fits two messages of the maximum size. An honest peer would exceed it only with blocks of many megabytes
+/// while no duty is being decided.
 pub const MOST_NAMED_BYTES: usize = 2 * qbft::limits::MAX_BYTES;
 
 /// A peer that has introduced too many or too large values, and the limit that it exceeded.
@@ -17,8 +18,8 @@ pub(crate) type Excess = (PeerIndex, DutyFault);
 #[derive(Debug)]
 pub(crate) struct ValueStore {
     entries: BTreeMap<Hash, Entry>,
-    /// For each peer, the number and total size of the values whose hashes it was the first to sign. Both are limited, so that no peer can
-    /// exhaust memory.
+    /// The number and total size of the values charged to each peer. A value is charged to the first peer that signed its hash. Both totals
+    /// are limited, so that no peer can exhaust memory.
     named: BTreeMap<PeerIndex, Named>,
     peers: usize,
 }
@@ -30,22 +31,22 @@ struct Entry {
     status: ValueStatus,
     /// The nodes that have proposed the value or voted for it.
     supporters: BTreeSet<PeerIndex>,
-    /// The peers that delivered a message with this entry's hash before this node had the value itself, in order of arrival.
+    /// The peers that sent a message referring to this value while this node had only its hash, in order of arrival.
     senders: Vec<PeerIndex>,
-    /// The first peer that signed this entry's hash before this node had the value itself. The value counts against that peer's quota when
-    /// it arrives.
+    /// The peer whose memory quota pays for the value when it arrives. Votes refer to a value by its hash, and this is the first peer that
+    /// signed such a vote while the value was missing.
     namer: Option<PeerIndex>,
     /// The first leader that this node saw propose the value. QBFT may require later leaders to propose it again.
     proposer: Option<PeerIndex>,
-    /// True if a quorum had already prepared the value when this node first saw it proposed. The leader in `proposer` may then only have
-    /// re-proposed another leader's choice.
+    /// True if a quorum had already prepared the value when this node first saw it proposed. In that case, `proposer` may not be the leader
+    /// that originally chose the value.
     is_inherited: bool,
 }
 
 #[derive(Debug, Default)]
 struct Named {
     values: usize,
-    /// The total encoded size of the peer's values. The decoded values take as much memory again.
+    /// The total encoded size of the consensus values charged to one peer. Their decoded copies double the memory use.
     bytes: usize,
 }
 
@@ -57,7 +58,7 @@ pub(crate) enum ValueStatus {
     NotRequested,
     /// This node cannot validate the value yet.
     Waiting,
-    /// The ledger is checking the value.
+    /// Slashing protection is checking whether the proposed value is safe to sign.
     Consulting,
     /// This node may send a PREPARE for the value.
     Accepted,
@@ -70,11 +71,11 @@ impl ValueStore {
         ValueStore { entries: BTreeMap::new(), named: BTreeMap::new(), peers }
     }
 
-    /// Stores the values attached to a message. `namer` returns the peer that signed a given hash, and a value without such a peer is
-    /// ignored. `spent` holds each peer's quota usage across all duties, in bytes.
+    /// Stores the values attached to a consensus message, and charges each to a peer's memory quota.
     ///
-    /// A value counts against the quota of the peer that signed its hash. The message's sender can attach any values, and must not be able
-    /// to use up an honest peer's quota.
+    /// A value is charged to the peer that signed its hash, which `namer` looks up. If there is no such peer, the value is ignored. So the
+    /// message's sender, who can attach any values, cannot use up an honest peer's quota. `spent` holds each peer's quota usage across all
+    /// duties, in bytes.
     pub(crate) fn keep(
         &mut self,
         values: Vec<Value>,
@@ -123,9 +124,8 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Whether `signer` has reached its limit of new values in this instance, which is twice the number of peers. An honest peer introduces
-    /// one value per round, so it would need that many rounds to reach the limit. An instance lasts that long only if Byzantine peers lead
-    /// the rounds in turn.
+    /// Whether `signer` has reached its limit of new values in this instance: 2n for n peers. An honest peer introduces one value per
+    /// round, so it would need 2n rounds to reach the limit. An instance lasts that long only if Byzantine peers lead the rounds in turn.
     fn has_named_too_many(&self, signer: PeerIndex) -> bool {
         self.named.get(&signer).is_some_and(|named| named.values >= 2 * self.peers)
     }
@@ -150,8 +150,8 @@ impl ValueStore {
         self.entries.get(hash).iter().flat_map(|entry| &entry.senders).copied().collect()
     }
 
-    /// Returns the first peer that signed `hash` before this node had the value itself. The value counts against that peer's quota when it
-    /// arrives.
+    /// Returns the peer whose memory quota pays for the value with this `hash` when it arrives. This is the first peer that signed a vote
+    /// for the value while this node had only the hash.
     pub(crate) fn namer(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash)?.namer
     }
@@ -222,7 +222,7 @@ impl ValueStore {
         self.named.clear();
     }
 
-    /// Returns how many bytes of each peer's quota the stored values use.
+    /// Returns how many bytes this instance's consensus values use of each peer's memory quota.
     pub(crate) fn named_bytes(&self) -> impl Iterator<Item = (PeerIndex, usize)> {
         self.named.iter().map(|(peer, named)| (*peer, named.bytes))
     }
@@ -257,8 +257,8 @@ impl ValueStore {
         self.entries.iter().filter(|(_, entry)| entry.is_open()).map(|(hash, _)| *hash).collect()
     }
 
-    /// Returns the value if it has arrived, and its validation is waiting for information or ended in a temporary rejection. Such a value
-    /// must be validated again.
+    /// Returns the value if it has arrived and must be validated again. That is the case if its validation is waiting for information, or
+    /// has rejected it only temporarily.
     pub(crate) fn get_open(&self, hash: &Hash) -> Option<&Value> {
         self.entries.get(hash).filter(|entry| entry.is_open())?.value.as_ref()
     }
@@ -300,11 +300,11 @@ fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
     std::iter::once(message).chain(&message.justification)
 }
 
-/// Whether the message's signer put a hash in a field that the vote's kind does not use, in the message or its justification. No honest
-/// node does this.
+/// Whether the message's signer filled in a hash field that the vote's kind does not use. Checks the message and its justification. No
+/// honest node does this.
 ///
-/// A message is sent to a Charon-only peer only if the values of all its hashes can be attached. So those peers would miss every
-/// justification that contains such a vote.
+/// Such a stray hash is harmful because a Charon-only peer is sent a message only with the values of all its hashes attached. If the stray
+/// hash has no value, no message that cites the vote can reach those peers.
 pub(crate) fn signer_names_stray_value(message: &Message) -> bool {
     with_justification(message).any(|vote| vote.source == message.source && has_stray_hash(vote))
 }
@@ -318,12 +318,12 @@ fn has_stray_hash(vote: &Message) -> bool {
     unused.into_iter().flatten().any(|hash| hash != Hash::ZERO)
 }
 
-/// The peer that has signed the hash in the message or in its justification.
+/// Returns the signer of the first vote that refers to `hash`, in the message itself or in its justification.
 pub(crate) fn namer_in(message: &Message, hash: &Hash) -> Option<PeerIndex> {
     names(message).find(|(_, named)| named == hash).map(|(signer, _)| signer)
 }
 
-/// Each hash in the message and its justification, with the peer that signed it.
+/// Returns each value hash in the message and its justification, with the signer of the vote that contains the hash.
 fn names(message: &Message) -> impl Iterator<Item = (PeerIndex, Hash)> {
     with_justification(message).flat_map(|vote| hashes(vote).map(|hash| (vote.source, hash)))
 }

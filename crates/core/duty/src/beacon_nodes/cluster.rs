@@ -1,4 +1,5 @@
-//! Tracks all operators' beacon nodes from their nodes' reports, to detect chain splits and to check that two clients confirm checkpoints.
+//! Tracks all operators' beacon nodes, based on the reports that their nodes send. This detects chain splits. It also checks the two-client
+//! rule: two different consensus clients and two different execution clients must agree on the source and target checkpoints.
 
 use std::collections::VecDeque;
 
@@ -13,8 +14,8 @@ use crate::BeaconNodeId;
 /// an epoch makes them differ for one slot.
 const SPLIT_SLOTS: u8 = 2;
 
-/// How many checkpoint pairs are remembered after they satisfied the two-client rule (two different clients per layer agree on them). Nodes
-/// already report the next epoch's checkpoints while the previous epoch's duties are still open.
+/// How many (source, target) checkpoint pairs are remembered after different clients have agreed on them (the two-client rule). Past pairs
+/// are needed because nodes report the next epoch's checkpoints while the previous epoch's duties are still open.
 const REMEMBERED: usize = 4;
 
 /// One side of a chain split: the nodes and beacon nodes that report the same checkpoints.
@@ -22,7 +23,7 @@ const REMEMBERED: usize = 4;
 pub struct Side {
     /// The source and target checkpoints that this side of the chain split reports.
     pub checkpoints: Checkpoints,
-    /// The cluster nodes on this side of the chain split. Each node's beacon nodes have voted for `checkpoints` as a group.
+    /// The cluster nodes on this side of the chain split. A node is listed if `checkpoints` won the vote among its own beacon nodes.
     pub nodes: Vec<PeerIndex>,
     /// The beacon nodes on this side of the chain split, each with the cluster node that it belongs to.
     pub endpoints: Vec<(PeerIndex, BeaconNodeId)>,
@@ -36,8 +37,8 @@ pub(crate) struct ClusterBeaconNodes {
     earlier_heads: Vec<Option<Slot>>,
     diverse: VecDeque<Checkpoints>,
     split: Vec<Side>,
-    /// For how many consecutive slots the reports have contradicted the `split` field, by showing a chain split while none is recorded, or
-    /// the reverse. This debounces the start and end of a split.
+    /// A debounce counter for the start and end of a chain split. It counts the consecutive slots in which the nodes' reports disagreed
+    /// with `split` about whether there is a split.
     doubts: u8,
 }
 
@@ -105,8 +106,9 @@ impl ClusterBeaconNodes {
         reached_by_more_than(qbft::faults(self.reports.len()), heads)
     }
 
-    /// Returns the latest slot before `present` that at least one peer in every possible quorum has reached with its head. `present` itself
-    /// is excluded, because its block may still be in transit to this node, after any number of empty slots.
+    /// Returns the latest head slot, before `present`, that so many peers have reached that every quorum includes one of them.
+    ///
+    /// `present` itself is excluded. Its block may still be in transit to this node, and may follow any number of empty slots.
     pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex, present: Slot) -> Option<Slot> {
         let before =
             |(head, earlier)| [Some(head), earlier].into_iter().flatten().find(|slot| *slot < present);
@@ -132,8 +134,8 @@ impl ClusterBeaconNodes {
         side_of(one).zip(side_of(other)).is_some_and(|(one, other)| one != other)
     }
 
-    /// Compares the nodes' checkpoints for `epoch`. Called once per slot. Returns true if a split has started or ended, or a node has
-    /// changed sides.
+    /// Compares the nodes' checkpoints for `epoch` to detect a chain split. Called once per slot. Returns true if a split has started or
+    /// ended, or a node has moved to another fork.
     pub(crate) fn review(&mut self, epoch: Epoch) -> bool {
         let mut sides = self.sides(epoch);
         if sides.len() < 2 {

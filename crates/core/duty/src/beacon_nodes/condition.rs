@@ -70,7 +70,7 @@ pub(super) struct Steady {
     pub(super) condition: Condition,
     /// The beacon node's condition in the latest slot, before debouncing.
     pub(super) seen: Condition,
-    /// The number of consecutive slots with the same observation.
+    /// The number of consecutive slots in which `seen` has stayed the same.
     streak: u32,
     /// One bit for each of the last four slots, set if the beacon node was not healthy in that slot.
     unhealthy_slots: u8,

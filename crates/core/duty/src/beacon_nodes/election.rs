@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::report::Role;
 
-/// The vote of one responsive beacon node.
+/// One responsive beacon node's vote in a majority decision among a node's beacon nodes, such as which checkpoints to accept.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ballot<T> {
     pub(super) role: Role,
@@ -18,9 +18,9 @@ pub(super) struct Ballot<T> {
 
 /// Returns the winning choice, if no pending response can still change it. The ballots must be in the configured order.
 ///
-/// Only the ballots of the highest-priority role present are counted. The choice with the most votes wins. A tie goes to the first
-/// configured beacon node whose `is_stalled` is false. If `quorum` is set, at least that many beacon nodes of any role must also have made
-/// the winning choice.
+/// Only the best role present is counted: main beacon nodes, or else fallbacks, or else spares. The choice with the most votes wins. A tie
+/// goes to the first configured beacon node that is not stalled. If `quorum` is set, at least that many beacon nodes of any role must also
+/// have made the winning choice.
 pub(super) fn elect<T: Copy + Eq>(ballots: &[Ballot<T>], quorum: Option<u8>) -> Option<T> {
     let standing = |ballot: &Ballot<T>| (ballot.lacks_execution, ballot.role);
     let first = ballots.iter().map(standing).min()?;

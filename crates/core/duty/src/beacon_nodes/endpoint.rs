@@ -15,8 +15,9 @@ use crate::{BeaconNodeId, Head};
 /// does not serve attestation data.
 const REMEMBERED_HEADS: usize = 64;
 
-/// For how many slots a beacon node's attestation data, announced block or other response counts as recent. This decides whether a failing
-/// beacon node keeps its vote on checkpoints, and whether a head was announced on time.
+/// For how many slots a beacon node's attestation data, announced block or other response counts as recent. This decides whether a head was
+/// announced on time. It also decides how long a failing beacon node still takes part in the majority vote on source and target
+/// checkpoints.
 const GRACE_SLOTS: u64 = 2;
 
 /// The maximum age, in epochs, of a block that is used to detect a fork between beacon nodes. An older block does not show that its fork is
@@ -41,7 +42,8 @@ pub(super) struct Endpoint {
     pub(super) keeps_lacking_execution: bool,
     /// The beacon node's latest attestation data for the current and the previous epoch.
     votes: BTreeMap<Epoch, AttestationData>,
-    /// The slot of the latest attestation data request, and that slot's block if it had been announced by then.
+    /// The slot for which attestation data was last requested. Includes the root of that slot's block, if the block was announced before
+    /// the request.
     requested: Option<(Slot, Option<Root>)>,
     /// When the pending attestation data request was sent, if there is one.
     waiting_since: Option<Time>,
@@ -62,7 +64,7 @@ pub(super) struct Endpoint {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tip {
     pub(super) root: Root,
-    /// A bit set of the node's other beacon nodes that have also had the block `root` in their chain.
+    /// A bit set of the local beacon nodes that have also had the block `root` in their chain. Excludes the beacon node whose head this is.
     sharers: u64,
     /// The block's slot, if the block was announced while it was still recent. A beacon node that is catching up announces old heads.
     timely_slot: Option<Slot>,
@@ -206,7 +208,8 @@ impl Endpoint {
         self.heads.iter().find(|head| head.root == block)
     }
 
-    /// If the beacon node has announced several verified blocks for `slot`, returns those that its attestation data does not point to.
+    /// Returns the competing blocks that the beacon node has announced for `slot`, except the one that its latest attestation data votes
+    /// for. Optimistic blocks are ignored. Empty unless there are at least two blocks.
     pub(super) fn rival_heads(&self, slot: Slot) -> impl Iterator<Item = Root> {
         let of_slot = move || self.heads.iter().filter(move |head| head.slot == slot && !head.is_optimistic);
         let has_several = of_slot().count() > 1;
@@ -247,8 +250,8 @@ impl Endpoint {
         Some(Checkpoints { source: vote.source, target: Checkpoint { epoch, root } })
     }
 
-    /// Whether the beacon node announced `target.root` as a verified head, with a slot before `target.epoch`. The beacon node would then
-    /// have used that block as the target until the epoch's first block arrived.
+    /// Whether `target` was this beacon node's attestation target before the epoch's first block arrived. That is the case if it announced
+    /// `target.root` as a non-optimistic head, in a slot before `target.epoch`.
     pub(super) fn had_as_target(&self, target: Checkpoint, window: &Window) -> bool {
         let first_slot = window.spec().first_slot(target.epoch);
         self.announced(target.root).is_some_and(|head| head.slot < first_slot && !head.is_optimistic)
@@ -258,8 +261,8 @@ impl Endpoint {
         self.votes.values().next_back()
     }
 
-    /// Whether attestation data for `slot` or later was requested from the beacon node. A response also counts, because a request that
-    /// specified no beacon node may have gone to this one.
+    /// Whether attestation data for `slot` or later was requested from this beacon node, or received from it. The second case covers
+    /// requests that were not addressed to a specific beacon node.
     pub(super) fn was_queried_for(&self, slot: Slot) -> bool {
         self.requested.map(|(requested, _)| requested).max(self.latest_vote().map(|vote| vote.slot))
             >= Some(slot)
@@ -280,10 +283,11 @@ impl Endpoint {
                 || is_within_timeout(self.last_response_at, now, window))
     }
 
-    /// Whether the beacon node gets a vote on the epoch's checkpoints.
+    /// Whether the beacon node takes part in the majority vote on the epoch's checkpoints.
     ///
-    /// A beacon node that is alive but returns errors keeps its vote for a short time. It keeps the vote for longer while `insists` returns
-    /// true. The reason is that a client that rightly stays on a fork with few blocks reports that it is syncing, and rejects requests.
+    /// A beacon node that is alive but returns errors keeps its vote for a short time. The caller can extend that time by returning true
+    /// from `insists`. This is needed because errors need not mean a fault: a client on a correct fork with few blocks reports that it is
+    /// syncing, and rejects requests.
     pub(super) fn counts(
         &self,
         epoch: Epoch,
@@ -302,11 +306,11 @@ impl Endpoint {
             || (is_recently(self.last_response_at) && insists())
     }
 
-    /// Whether this beacon node has a recent verified block that `other` has advanced past without importing.
+    /// Whether this beacon node and `other` are on different forks. That is the case if this one has a recent verified block, and `other`
+    /// has passed that block's slot without importing it. Returns `in_doubt` if no events were being received from `other` at the time.
     ///
-    /// If this beacon node sent no event for such a block, the head slot in its sync status is used. That slot counts as skipped if `other`
-    /// announced blocks before and after the slot, but none in it. `in_doubt` is the result if no events were being received from `other`
-    /// at the time.
+    /// If this beacon node sent no event for such a block, only the head slot from its sync status is known. The two then count as diverged
+    /// if `other` announced blocks before and after that slot, but none in it.
     pub(super) fn is_apart_from(
         &self,
         (id, other): (BeaconNodeId, &Endpoint),
@@ -361,8 +365,8 @@ impl Endpoint {
     }
 }
 
-/// Whether `since` was less than a slot and a half ago. That is longer than the gap between two sync statuses, which varies around one
-/// slot. An attestation that is delayed by this long is also still in time for its validator client.
+/// Whether `since` was less than a slot and a half ago. This timeout is longer than the gap between two sync statuses, which varies around
+/// one slot. It is also short enough that the validator client is still waiting for the attestation when it expires.
 fn is_within_timeout(since: Option<Time>, now: Time, window: &Window) -> bool {
     since.is_some_and(|since| now.0.saturating_sub(since.0) < window.slot_ns() / 2 * 3)
 }

@@ -43,11 +43,12 @@ pub struct ClientRisk {
 pub struct Exposure {
     /// The clients whose bugs could harm the cluster, worst first.
     pub risks: Vec<ClientRisk>,
-    /// The nodes that have not reported the consensus and execution client of every main beacon node. An unknown client is assumed to
-    /// differ from all others, so the real harm may be greater.
+    /// The nodes that have not reported which consensus and execution clients all their primary beacon nodes use. An unknown client is
+    /// assumed to differ from all others, so `risks` may understate the harm of a client bug.
     pub unknown: Vec<PeerIndex>,
-    /// True if some node has enabled the two-client rule, but the cluster's clients are not diverse enough to satisfy it. The rule requires
-    /// two different clients per layer to agree on checkpoints, so that node rejects all attestation data in consensus.
+    /// True if some node enforces the two-client rule, but the cluster's clients are not diverse enough to satisfy it. Such a node rejects
+    /// all attestation data in consensus. The rule requires two different consensus clients and two different execution clients to agree on
+    /// the checkpoints.
     pub lacks_second_client: bool,
 }
 
@@ -87,8 +88,8 @@ fn nodes(reports: &[Option<BeaconReport>]) -> impl Iterator<Item = (PeerIndex, O
     (0..=u8::MAX).map(PeerIndex).zip(reports.iter().map(Option::as_ref))
 }
 
-/// Returns the risk that `client` poses, if any. Assumes that the beacon nodes that use this client are on an invalid fork, and simulates
-/// how each node's beacon nodes would then vote on the checkpoints.
+/// Returns the risk that a bug in `client` poses, if any. Assumes that all beacon nodes with this client follow an invalid fork. Then works
+/// out, for each cluster node, whether those beacon nodes would outvote its other ones.
 fn risk(
     reports: &[Option<BeaconReport>],
     threshold: usize,

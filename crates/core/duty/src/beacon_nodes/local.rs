@@ -24,17 +24,19 @@ const CLOCK_DISPARITY_MS: i64 = 500;
 /// A beacon node is ranked as slow if its latency is above 2 × the fastest beacon node's latency + this many nanoseconds.
 const SLOW_NS: i64 = 200_000_000;
 
-/// The order in which to try the beacon nodes for a request that the engine does not address to a specific one.
+/// The order in which to try the beacon nodes, for requests that may go to any of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranking {
     /// The beacon nodes to query first, best first.
     pub preferred: Vec<BeaconNodeId>,
-    /// The beacon nodes to query only after all preferred ones have failed, best first. A response that a block is unknown is not a
+    /// The beacon nodes to query only after all preferred ones have failed, best first. A "block not found" response does not count as a
     /// failure.
     pub reserve: Vec<BeaconNodeId>,
-    /// The beacon nodes in `reserve` that are on another fork. They receive submissions, but no queries about the chain.
+    /// The beacon nodes that are on another fork, all of which are also in the last-resort list `reserve`. They receive submissions, but no
+    /// queries about the chain.
     pub contradicted: Vec<BeaconNodeId>,
-    /// Whether spare beacon nodes should be subscribed to and polled like the others.
+    /// Whether to subscribe to and poll the spare beacon nodes too. Spares are rate-limited, so they are used only while too few main and
+    /// fallback beacon nodes are usable.
     pub needs_spares: bool,
 }
 
@@ -51,12 +53,12 @@ pub struct EndpointDetail {
     pub latency_ns: Option<i64>,
 }
 
-/// Explains an attestation target that differs from the one in the local beacon nodes' attestation data, but still fits their chain.
+/// Why a proposed attestation target is still on the local beacon nodes' chain, even though their attestation data has a different target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OtherTarget {
-    /// The differing target is the one that the local beacon nodes would return if they were queried now.
+    /// The local attestation data is outdated. The local beacon nodes would return the proposed target if they were queried now.
     Present,
-    /// The differing target is the one that the local beacon nodes would have returned before they received the epoch's first block.
+    /// The proposed target is outdated. The local beacon nodes would have returned it before they received the epoch's first block.
     Previous,
 }
 
@@ -101,8 +103,8 @@ impl LocalBeaconNodes {
         self.endpoints.get(usize::from(id.0))
     }
 
-    /// Applies `change` to one beacon node's state. Then records, for each beacon node's latest verified head, which other beacon nodes
-    /// have had that block too.
+    /// Applies `change` to one beacon node's state. Then updates the record of which beacon nodes have seen each other's latest verified
+    /// head.
     fn update(&mut self, id: BeaconNodeId, change: impl FnOnce(&mut Endpoint, &Window)) {
         let Some(endpoint) = self.endpoints.get_mut(usize::from(id.0)) else { return };
         change(endpoint, &self.window);
@@ -184,7 +186,7 @@ impl LocalBeaconNodes {
     /// Whether the heads that this beacon node announces are trusted.
     ///
     /// A beacon node that has been unreliable or on another fork is trusted only if no other is healthy. One that the others currently
-    /// contradict is never trusted. Its heads would make beacon nodes that follow a chain with few blocks look permanently behind.
+    /// contradict is never trusted. If its fork has more blocks than theirs, trusting its heads would make them look permanently behind.
     pub(crate) fn is_believed(&self, id: BeaconNodeId) -> bool {
         self.get(id).filter(|endpoint| endpoint.is_suspect()).is_none_or(|suspect| {
             suspect.steady.seen != Condition::OtherFork && !self.others(id).any(Endpoint::is_sound)
@@ -201,8 +203,8 @@ impl LocalBeaconNodes {
         self.endpoints.iter().find_map(|endpoint| endpoint.announced(block)).map(|head| head.slot)
     }
 
-    /// Returns the beacon node's head slot, based on its head events and on the block that its attestation data votes for. If no head event
-    /// has given that block's slot, the self-reported sync status is used in place of the attestation data.
+    /// Returns the beacon node's head slot. This is the later of two slots: that of its latest head event, and that of the block in its
+    /// latest attestation data. If the second is unknown, the head slot from its sync status takes that place.
     pub(crate) fn head_slot(&self, id: BeaconNodeId) -> Option<Slot> {
         let endpoint = self.get(id)?;
         let served = match endpoint.latest_vote() {
@@ -219,8 +221,8 @@ impl LocalBeaconNodes {
         responding.filter_map(|endpoint| Some(endpoint.status?.head_slot)).max()
     }
 
-    /// Whether the beacon node's head is at least as new as the followed head. A healthy beacon node that sends no head events is assumed
-    /// to be current.
+    /// Whether the beacon node's head is at least as new as the head that this node currently follows. A healthy beacon node that sends no
+    /// head events is assumed to be current.
     pub(crate) fn is_current(&self, id: BeaconNodeId) -> bool {
         let Some((_, followed)) = self.followed else { return true };
         let sends_no_events = self.head(id).is_none() && self.get(id).is_some_and(Endpoint::is_sound);
@@ -272,7 +274,8 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Whether the beacon node has a recent block that another local beacon node has advanced past without importing.
+    /// Whether the beacon node has forked from another local beacon node. It has a recent block, and the other has passed that block's slot
+    /// without importing it.
     fn has_own_branch(&self, id: BeaconNodeId, now: Time) -> bool {
         self.is_apart(id, false, now)
     }
@@ -294,10 +297,12 @@ impl LocalBeaconNodes {
         elect(&self.checkpoint_ballots(epoch, now), self.rules.quorum)
     }
 
-    /// Checks whether `checkpoints` fit the local beacon nodes' verified heads, although the beacon nodes voted for a different target.
-    /// Returns `None` if they do not fit, or if the source differs too.
+    /// Checks whether a proposed target is on the local beacon nodes' chain, even though their attestation data has a different one. That
+    /// is so if their verified heads give that target now, or gave it before the epoch's first block. Returns `None` otherwise, or if the
+    /// source differs too.
     ///
-    /// The beacon nodes vote on this by the same rules as on checkpoints, so one that has verified an invalid block is outvoted here too.
+    /// This is decided by the same majority vote as the checkpoints, so a beacon node that has verified an invalid block is outvoted here
+    /// too.
     pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
         let epoch = checkpoints.target.epoch;
         if self.confirmed(epoch, now)?.source != checkpoints.source {
@@ -321,20 +326,22 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Evaluates `holds` for each beacon node that has a vote on the epoch's checkpoints, and returns whether `true` wins that vote.
+    /// Returns whether `holds` is true for the winning majority of the local beacon nodes. The voters and voting rules are the same as for
+    /// choosing the epoch's checkpoints.
     fn is_elected(&self, epoch: Epoch, now: Time, holds: impl Fn(&Endpoint) -> bool) -> bool {
         let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
         let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
         elect(&ballots, self.rules.quorum) == Some(true)
     }
 
-    /// Returns true if no beacon node is responding and no beacon node quorum is configured.
+    /// Returns true if the local beacon nodes neither confirm nor block any checkpoints, because none of them is responding. Always false
+    /// if a beacon node quorum is configured, since that setting requires their agreement even while they are down.
     pub(crate) fn has_no_opinion(&self, epoch: Epoch, now: Time) -> bool {
         self.rules.quorum.is_none() && self.checkpoint_ballots(epoch, now).is_empty()
     }
 
-    /// Whether the beacon node is stuck at a block that another beacon node also had and has since built on. If it has even one block of
-    /// its own, it is on a fork rather than stalled.
+    /// Whether the beacon node has stopped importing blocks: another beacon node has had the same head, and has since moved past it. A
+    /// beacon node with even one block that no other has is on a fork, and does not count as stalled.
     fn is_stalled(&self, id: BeaconNodeId, endpoint: &Endpoint) -> bool {
         let Some((slot, tip)) = self.head_slot(id).zip(endpoint.tip) else { return false };
         let mut sharers = self.all().filter(|(other, _)| tip.is_shared_with(*other));
@@ -399,16 +406,16 @@ impl LocalBeaconNodes {
         conditions.zip(before).filter(|((_, now), before)| now != before).map(|(change, _)| change).collect()
     }
 
-    /// Whether the beacon node has announced two blocks for the current slot, one of which is neither in its attestation data nor known to
-    /// any other beacon node. Its attestation data alone would not reveal that suspicious block, because the data points to the other one.
+    /// Whether the beacon node has announced a suspicious second block for the current slot, which no other beacon node knows. Its
+    /// attestation data votes for a different block, so that data alone would not reveal the suspicious one.
     fn has_phantom(&self, id: BeaconNodeId, endpoint: &Endpoint, now: Time) -> bool {
         let mut rivals = endpoint.rival_heads(self.window.slot_at(now));
         rivals.any(|block| !self.others(id).any(|other| other.has_had(block)))
     }
 
-    /// Returns the beacon nodes that disagree with the others. Such a beacon node has different checkpoints, has a block that the others
-    /// passed over, or has passed over a block that the others have. A beacon node that merely lags is not listed, and does not count
-    /// against any other.
+    /// Returns the beacon nodes that disagree with the others. Such a beacon node has different checkpoints, or is on a different fork: one
+    /// side has a block, and the other has passed that block's slot without importing it. A beacon node that merely lags is not listed, and
+    /// does not count against any other.
     fn contradicted(&self, epoch: Epoch, now: Time) -> Vec<BeaconNodeId> {
         let is_abreast = |id: BeaconNodeId| !self.is_trailing(id, now);
         let of = |endpoint: &Endpoint| endpoint.vote(epoch).map(Checkpoints::from);

@@ -11,7 +11,7 @@ use super::condition::Condition;
 pub enum Role {
     /// A primary beacon node. The main beacon nodes vote on which source and target checkpoints this node accepts.
     Main,
-    /// Subscribed to and queried like a main beacon node, but never outvotes one.
+    /// A fallback beacon node. It is subscribed to and queried like a main one, but its checkpoints never override those of a main one.
     Fallback,
     /// A rate-limited beacon node, queried only while too few others are usable.
     Spare,
@@ -32,7 +32,7 @@ impl Role {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconRules {
     /// The role of each beacon node, indexed by [`BeaconNodeId`](crate::BeaconNodeId). If empty, the engine accepts every response as is
-    /// and monitors no beacon node. Recordings that list no beacon nodes were made in this mode.
+    /// and monitors no beacon node. That mode is needed to replay recordings of the engine's inputs that list no beacon nodes.
     pub roles: Vec<Role>,
     /// The minimum number of beacon nodes that must agree on the checkpoints, even while others are down.
     pub quorum: Option<u8>,
@@ -74,19 +74,19 @@ pub struct SyncStatus {
 
 /// The report that a node sends to its peers about its beacon nodes. It contains no addresses.
 ///
-/// A false report can raise an alarm, or fake the agreement of a second client that the `two_clients` setting requires. It can never
-/// confirm checkpoints that the receiver's own beacon nodes do not confirm.
+/// A false report can raise an alarm. It can also defeat the `two_clients` setting, by claiming that a second client agrees on the
+/// checkpoints. But it can never make the receiver accept checkpoints that the receiver's own beacon nodes do not support.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BeaconReport {
     /// The sender's beacon nodes in the configured order, truncated to [`BeaconReport::MOST_ENDPOINTS`].
     pub endpoints: Vec<EndpointReport>,
-    /// The current epoch's checkpoints, if the sender's beacon nodes confirm any.
+    /// The source and target checkpoints for the current epoch that won the vote among the sender's beacon nodes, if any did.
     pub confirmed: Option<Checkpoints>,
     /// The slot of the newest head that the sender follows.
     pub head_slot: Option<Slot>,
-    /// The sender's [`BeaconRules::quorum`] setting.
+    /// How many of the sender's beacon nodes must agree on the checkpoints: its [`BeaconRules::quorum`] setting.
     pub quorum: Option<u8>,
-    /// The sender's [`BeaconRules::two_clients`] setting.
+    /// Whether the sender requires different clients to agree on the checkpoints: its [`BeaconRules::two_clients`] setting.
     pub two_clients: bool,
 }
 

@@ -33,7 +33,7 @@ pub enum HeaderQuery {
 /// Executes an [`Output::CheckBlock`](crate::Output::CheckBlock), one header request at a time.
 ///
 /// Request the header given by [`query`](BlockCheck::query) and pass it to [`on_header`](BlockCheck::on_header), until that returns the
-/// result. Whatever the beacon node returns, the check ends after at most two requests per slot of an epoch.
+/// result. Whatever the beacon node returns, the check ends after at most 2 × `SLOTS_PER_EPOCH` requests.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockCheck {
     duty: Duty,
@@ -48,15 +48,17 @@ pub struct BlockCheck {
 enum Stage {
     /// The first stage: requests the header of the block that is being checked.
     Block(Root),
-    /// Finds out whether this ancestor is on the chain that the beacon node follows. Some beacon nodes report every block as canonical
-    /// when it is requested by its root, so the block is requested by its slot.
+    /// The stage that tests whether this header is on the beacon node's canonical chain. The header belongs to the block being checked, or
+    /// to one of its ancestors. It is requested by slot, because some beacon nodes report every block as canonical when it is requested by
+    /// root.
     Canonical(BlockHeader),
-    /// Requests the parent of this ancestor.
+    /// The stage that requests this header's parent, to walk back from the block being checked towards its target checkpoint.
     Parent(BlockHeader),
-    /// Requests the beacon node's head, to find out whether a leader's proposal skips blocks. In this stage, the checked block is the
-    /// proposal's parent.
+    /// The stage that requests the beacon node's head. It is used when the block being checked is the parent of a leader's proposal. A
+    /// later head means that the proposal skips blocks.
     Head,
-    /// The head is later than the checked block. Requests the head's parent, to find out whether that block is later too.
+    /// The stage that requests the parent of the beacon node's head, to find out whether the proposal skips more than one block. It is
+    /// reached if the head is later than the proposal's parent.
     BeforeHead(Root),
 }
 
@@ -127,7 +129,8 @@ impl BlockCheck {
         }
     }
 
-    /// Whether `block` is verified, and its slot is after the checked block's slot and before the duty's slot.
+    /// Whether a proposal for this duty would skip `block`: its slot lies between the proposal's parent and the duty's slot. Optimistic
+    /// blocks do not count.
     fn is_later(&self, block: &BlockHeader) -> bool {
         self.slot < block.slot && block.slot < self.duty.slot && !block.is_optimistic
     }

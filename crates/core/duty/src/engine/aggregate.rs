@@ -8,9 +8,9 @@ use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
 use crate::{Assignment, Content, Duty, DutyKind, Output};
 
-/// For how long after aggregation starts the node repeats its beacon node request if more validators were selected as aggregators in the
-/// meantime. A later repeat to a slow beacon node would outlast the first consensus round, and delay the validators whose aggregates were
-/// already fetched.
+/// The time window, from the start of aggregation, in which the node may repeat its beacon node request to include newly selected
+/// aggregators. After that, a slow beacon node would not respond within the first consensus round. That would delay the aggregates that
+/// were already fetched.
 const COMPLETING_MS: i64 = 400;
 
 impl Engine {
@@ -29,10 +29,10 @@ impl Engine {
         }
     }
 
-    /// Joins a consensus instance that a peer has started, while this node is still waiting for a selected aggregator, or for a block to
-    /// make a payload attestation for.
+    /// Joins a consensus instance that a peer has started, although this node is not ready to start the duty itself. It is still waiting
+    /// for an aggregator to be selected or, for a payload attestation, for the slot's block.
     ///
-    /// The peer has seen what this node is waiting for, and the cluster needs this node's vote. This node may never see the selection
+    /// The peer has already seen that selection or block, and the cluster needs this node's vote. This node may never see the selection
     /// itself, because a restart can lose its partial selection proofs.
     pub(super) fn join_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.awaits_selection(duty) || self.awaits_block(duty) {
@@ -44,7 +44,8 @@ impl Engine {
         self.duties.get(&duty).is_some_and(|state| matches!(state.phase, Phase::AwaitingSelection))
     }
 
-    /// Whether a payload attestation is due and the local beacon node has not returned final data for it.
+    /// Whether a payload attestation is due, but this node has nothing to propose yet. The local beacon node has returned no data, or data
+    /// that may still change.
     pub(super) fn awaits_block(&self, duty: Duty) -> bool {
         let awaits = |state: &DutyState| matches!(state.phase, Phase::AwaitingBlock | Phase::WithoutBlock);
         self.duties.get(&duty).is_some_and(awaits)
@@ -65,8 +66,8 @@ impl Engine {
         }
     }
 
-    /// Records for which aggregators this node is requesting aggregates or sync contributions from the beacon node. This lets the node
-    /// detect aggregators that are selected while the request is in flight.
+    /// Remembers the aggregators covered by the beacon node request for aggregates or sync contributions. This lets the node detect
+    /// aggregators that are selected while the request is in flight.
     pub(super) fn note_aggregation_request(&mut self, duty: Duty) {
         if matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) {
             self.agreement(duty).own.requested = steps(duty.kind).fetch(self.view(), duty.slot);
@@ -86,8 +87,10 @@ impl Engine {
         steps(duty.kind).fetch(self.view(), duty.slot).is_some_and(|wanted| wanted != *requested)
     }
 
-    /// Uses an earlier beacon node response as this node's value, because the repeated request did not return a better one. The earlier
-    /// response lacks data for the aggregators that were selected after it was requested. Returns false if there is no such response.
+    /// Falls back on an incomplete set of aggregates or contributions as this node's value. Returns false if there is none.
+    ///
+    /// The node fetches again if more aggregators are selected during its first request. If the second request brings nothing better, the
+    /// first response is used, although it omits those aggregators.
     pub(super) fn fall_back_on_incomplete_value(&mut self, duty: Duty, out: &mut Vec<Output>) -> bool {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return false };
         let Some((value, info)) = agreement.own.incomplete.take() else { return false };

@@ -115,8 +115,8 @@ impl Engine {
         self.plan_proposal_request(duty);
     }
 
-    /// Schedules a request for the current proposal's value if it is missing. Skipped in round 1 if the node votes for its own value, since
-    /// it needs no other.
+    /// Schedules a request for the leader's proposed value, if this node has only its hash. Does nothing in a leaderless round 1, where
+    /// each node votes for its own value and ignores the leader's.
     fn plan_proposal_request(&mut self, duty: Duty) {
         let is_leaderless = duty.kind.is_leaderless_at_first() && self.is_fast();
         let agreement = self.agreement(duty);
@@ -363,7 +363,8 @@ impl Engine {
         self.plan_value_request(duty, value);
     }
 
-    /// Returns which node proposed the decided block, and whose turn it was. `None` if this node has not seen the proposal.
+    /// Returns the consensus leader that proposed the decided block, and the node that should have led according to the leader rotation.
+    /// `None` if this node has not seen the proposal.
     fn lead_of(&self, duty: Duty, value: Hash) -> Option<Lead> {
         let agreement = self.duties.agreement(&duty)?;
         let leader = agreement.values.proposer(&value)?;
@@ -384,7 +385,8 @@ impl Engine {
         validation::decision(content, duty, self.window.spec(), *takes_builders, validators)
     }
 
-    /// Runs a final check on the decided value, requests its permit, and resumes the duties that depend on it.
+    /// Runs a final check on the decided value, and asks slashing protection for permission to sign it. Then resumes the duties that depend
+    /// on the decision.
     fn act_on_decision(&mut self, duty: Duty, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
         self.duties.state(duty).phase = Phase::Decided(PermitStatus::NotRequested);
         let Some(content) = self.decision(duty) else { return };

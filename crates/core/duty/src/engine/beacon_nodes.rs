@@ -23,12 +23,13 @@ use crate::{BeaconNodeId, Duty, DutyKind, EngineEvent, Head, Output, PeerMessage
 pub(super) struct BeaconWatch {
     pub(super) local: LocalBeaconNodes,
     pub(super) cluster: ClusterBeaconNodes,
-    /// The next slot in which to poll checkpoints. `next_review` is the equivalent for the health review.
+    /// The next slot in which to poll the beacon nodes for their checkpoints. `next_review` is the next slot in which to reassess their
+    /// health.
     next_poll: Slot,
     next_review: Slot,
     ranking: Ranking,
-    /// Whether the local beacon nodes disagree with the source checkpoint that the cluster decided on. Updated only when the beacon nodes
-    /// have confirmed a source to compare with.
+    /// Whether the local beacon nodes disagree with the source checkpoint that the cluster decided on. Keeps its last value while the vote
+    /// among those beacon nodes has no winner.
     pub(super) disputes_source: bool,
     reported_risks: (Vec<ClientRisk>, bool),
 }
@@ -110,7 +111,8 @@ impl Engine {
         self.handle_checkpoints_change(out);
     }
 
-    /// Re-evaluates everything that depends on the confirmed checkpoints, after a beacon node has returned attestation data or failed to.
+    /// Called after a beacon node has returned attestation data or failed to, which may change the checkpoints that the local beacon nodes
+    /// agree on. Re-evaluates everything that depends on those checkpoints.
     pub(super) fn handle_checkpoints_change(&mut self, out: &mut Vec<Output>) {
         if self.beacon.local.len() == 0 {
             return;
@@ -204,8 +206,8 @@ impl Engine {
     /// Whether this node may send PREPARE for attestation data whose target differs from its own. Targets differ when an epoch's first
     /// block is late.
     ///
-    /// An attestation with an outdated target earns only the source reward, so such data is accepted only if a quorum backs it. In that
-    /// case, QBFT may not allow the leaders of later rounds to propose anything else.
+    /// An attestation with an outdated target earns only the source reward. So such data is accepted only if a quorum of nodes has already
+    /// voted for it, because QBFT may then force all later leaders to re-propose it.
     pub(super) fn tolerates_target(&self, duty: Duty, value: &Value) -> bool {
         let Some(agreement) = self.duties.agreement(&duty) else { return false };
         let Some(data) = value.content.attestation_data() else { return false };
@@ -240,10 +242,10 @@ impl Engine {
             || self.has_outdated_target(agreement)
     }
 
-    /// Whether the epoch's first block arrived after this node's attestation data, which therefore has the wrong target.
+    /// Whether this node's attestation data has the wrong target, because the epoch's first block arrived after the data was fetched.
     ///
-    /// Peers with that block would refuse the data, and proposing it would only double the round's timeout. Half a slot after the
-    /// attestation is due, this returns false, because a wrong target is then better than no attestation.
+    /// Proposing such data wastes time: peers with that block reject it, and any proposal doubles the round's timeout. Half a slot after
+    /// the attestation is due, this returns false, because a wrong target is then better than no attestation.
     pub(super) fn has_outdated_target(&self, agreement: &Agreement) -> bool {
         agreement.own.attestation.is_some_and(|own| {
             let due = self.window.due(Duty::new(own.slot, DutyKind::Attester));
@@ -253,7 +255,8 @@ impl Engine {
         })
     }
 
-    /// Returns the checkpoints that this node may propose and prepare in the slot's epoch, if any are confirmed.
+    /// Returns the source and target checkpoints that this node may propose and vote for in the slot's epoch. `None` unless they have won
+    /// the vote among the local beacon nodes, and satisfy the two-client rule if that is enabled.
     pub(super) fn confirmed_checkpoints(&mut self, slot: Slot) -> Option<Checkpoints> {
         let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(slot), self.now)?;
         if self.config.beacon_nodes.two_clients {

@@ -5,8 +5,8 @@ use super::Engine;
 use crate::{Content, Duty, HeadPayload, Output};
 
 impl Engine {
-    /// Computes and caches the value of a block's bid. A block is validated many times, and determining who signed a bid's promise takes
-    /// milliseconds.
+    /// Computes and caches the value of a block's bid. That value depends on which trusted builder signed the bid. Finding the signer takes
+    /// milliseconds, and a block is validated many times.
     pub(super) fn appraise_bid(&mut self, duty: Duty, content: &Content) {
         let Content::Proposer { proposal, .. } = content else { return };
         let Some(bid) = proposal.builder_bid() else { return };
@@ -15,7 +15,8 @@ impl Engine {
         agreement.own.bids_gwei.entry(proposal.block_root()).or_insert_with(appraise);
     }
 
-    /// Records the payload of a beacon node's head, so that a leader's block can be validated before this node has built its own.
+    /// Records which execution payload a beacon node's head block commits to (Gloas). A leader's block can then be checked against that
+    /// payload, without waiting for this node to build its own block.
     pub(super) fn note_head_payload(&mut self, duty: Duty, payload: HeadPayload, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         agreement.own.head_payloads.insert(payload.block, payload);

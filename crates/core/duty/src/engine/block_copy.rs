@@ -93,7 +93,9 @@ impl Engine {
         self.publish_signatures(duty, complete.collect(), out);
     }
 
-    /// Returns the decided block if its signature is complete, this node does not have its payload, and no beacon node has seen it.
+    /// Returns the decided blinded block if it is fully signed, but no local beacon node has seen it. Its publication may then have failed,
+    /// so this node may have to fetch the full block and publish it. `None` if this node has the payload itself, or if the block can be
+    /// published without one.
     fn unseen_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
         let state = self.duties.get(&duty)?;
         let block = self.decided_block(duty)?;

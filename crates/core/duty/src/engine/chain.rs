@@ -17,8 +17,8 @@ use crate::{
 /// How long the priority exchange waits for late peers, as in Charon. Capped at half a slot on chains with short slots.
 const PRIORITIES_TIMEOUT_NS: i64 = 6_000_000_000;
 
-/// How early a node with a fast clock may request a block, relative to the start of the slot on its peers' clocks. Lodestar and Nimbus
-/// reject a request that is half a second early, and Teku then rejects all later requests for that slot too.
+/// How far ahead of its peers' clocks a node with a fast clock may request a block. Lodestar and Nimbus reject a request that comes half a
+/// second before the slot, and Teku then rejects all later requests for that slot too.
 const EARLY_REQUEST_NS: i64 = 250_000_000;
 
 impl Engine {
@@ -95,7 +95,8 @@ impl Engine {
         }
     }
 
-    /// Requests the data of a payload attestation. If the slot has no block, there is nothing to agree on, and no duty is missed.
+    /// Starts waiting for the slot's block, by requesting payload attestation data from the beacon node. If the slot stays empty, no
+    /// payload attestation is needed, so no consensus runs and no duty is missed.
     fn await_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.duties.agreement(&duty).is_some() {
             return self.begin_agreement(duty, out);
@@ -109,7 +110,8 @@ impl Engine {
         Some(Output::Fetch { duty, what, head: self.schedule.head().copied(), source: None })
     }
 
-    /// Starts the priority exchange if `slot` is the last of its epoch.
+    /// If `slot` is the last of its epoch, starts the priority exchange, in which nodes send each other their preferences, such as accepted
+    /// block types.
     pub(super) fn exchange_priorities_if_due(&self, slot: Slot, out: &mut Vec<Output>) {
         let spec = self.window.spec();
         if spec.epoch_of(Slot(slot.0.saturating_add(1))) != spec.epoch_of(slot) {
@@ -118,8 +120,9 @@ impl Engine {
         }
     }
 
-    /// Starts consensus on the preferences that the nodes have in common, such as accepted block types. The nodes first send each other
-    /// their preferences (the priority exchange), and `value` is the result. That result triggers this duty; the schedule does not.
+    /// Starts consensus on the preferences that the nodes have in common, such as accepted block types. The nodes have just sent each other
+    /// their preferences, and `value` is this node's view of the result. This call is what starts the `InfoSync` duty, which is not in the
+    /// schedule.
     pub(super) fn handle_exchanged_priorities(&mut self, slot: Slot, value: Value, out: &mut Vec<Output>) {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         if self.window.admits(duty, self.now) {
@@ -147,7 +150,7 @@ impl Engine {
         self.step_consensus(duty, qbft::Input::Start, out);
     }
 
-    /// Returns the assignments for which this node would perform the duty.
+    /// Returns the signatures that this node would produce for the duty, each identified by validator and sync subcommittee.
     pub(super) fn assignments(&self, duty: Duty) -> Vec<Assignment> {
         steps(duty.kind).assignments(self.view(), duty.slot)
     }
@@ -193,8 +196,8 @@ impl Engine {
         out.push(request);
     }
 
-    /// Returns when to request the block, if the request must wait because this node's clock is ahead and the slot has not yet started for
-    /// a quorum. No quorum could decide before that time anyway.
+    /// Returns when to request the block, if this node's clock is so fast that the request must wait. The node waits until the slot is
+    /// about to start on a quorum of nodes' clocks. No quorum could decide before then anyway.
     fn postponed_request(&self, duty: Duty) -> Option<Time> {
         if duty.kind != DutyKind::Proposer {
             return None;

@@ -22,8 +22,8 @@ impl Engine {
         self.note_time(duty, |times| &mut times.permit_requested);
     }
 
-    /// Whether this node rejected the validator client's request for the data to sign, because it had no permit from the slashing ledger at
-    /// the time. Few clients retry, so a missing signature is then not the client's fault.
+    /// Whether this node rejected the validator client's request for the data to sign, because slashing protection had not allowed signing
+    /// at the time. Few clients retry, so a missing signature is then not the client's fault.
     pub fn has_turned_away(&self, duty: Duty) -> bool {
         self.duties.get(&duty).is_some_and(|state| state.turned_away().is_some())
     }
@@ -88,7 +88,8 @@ impl Engine {
         fetched.0 - requested_at.0 >= (deadline.0 - due.0) / 2 && (has_quorum || fetched >= deadline)
     }
 
-    /// Whether the ledger was slow and left the signer too little time. Signers give up at the end of the duty's slot.
+    /// Whether slashing protection took so long to allow signing that the signer had too little time left. Signers give up at the end of
+    /// the duty's slot.
     fn is_permit_late(&self, duty: Duty, times: Times) -> bool {
         let signing_ns = self.window.slot_ns() / SIGNING_PART;
         let gives_up =

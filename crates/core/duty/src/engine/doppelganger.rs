@@ -81,9 +81,9 @@ impl Engine {
         }
     }
 
-    /// After a restore from backup, submits one of a peer's partial signatures for verification. This shows whether the peer still uses the
-    /// key shares in this node's cluster lock. Verifying the combined signature would not show that, because old and new shares combine to
-    /// the same signature.
+    /// After a restore from a backup, has a worker verify one of a peer's partial signatures against this node's cluster lock. Success
+    /// shows that the peer still uses the same set of key shares. The combined signature would not show that, because old and new shares
+    /// combine to the same signature.
     pub(super) fn sample_share(
         &mut self,
         peer: PeerIndex,

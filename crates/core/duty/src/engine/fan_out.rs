@@ -21,16 +21,17 @@ const RETRY_DELAY_MS: i64 = 250;
 /// announced.
 const QUICK_TRIES: u8 = 3;
 
-/// The retry interval once `QUICK_TRIES` is used up. Retries stop when the attestation is due.
+/// The interval between further requests to a beacon node whose attestation data is not for the head that it announced. Applies after the
+/// first `QUICK_TRIES` requests. Retries stop when the attestation is due.
 const LONG_RETRY_DELAY_MS: i64 = 1_000;
 
 /// How long to wait for a beacon node that has a newer head than the best response so far.
 const NEWER_HEAD_MS: i64 = 500;
 
-/// The longest wait for a slow beacon node. It applies if the only response so far is from a beacon node that is behind.
+/// The longest wait for a slow beacon node. It applies while no beacon node has responded, or only one that is behind.
 ///
-/// It also applies if no beacon node has responded. After this long, a block is requested from the reserve beacon nodes. For attestation
-/// data, this node tells its peers not to wait for its value.
+/// If none has responded by then, a block is requested from the lower-ranked (reserve) beacon nodes too. For an attestation, this node
+/// tells its peers not to wait for its attestation data.
 const LAST_RESORT_MS: i64 = 2_000;
 
 /// How long into the slot to wait for the remaining beacon nodes' blocks, once one beacon node has returned a block. The consensus leader
@@ -70,8 +71,8 @@ impl Engine {
         }
     }
 
-    /// Advances the duty's fan-out, which queries several beacon nodes and chooses one response, as far as currently possible. Even after
-    /// the fan-out has failed, it still chooses a response that becomes usable later.
+    /// Advances the duty's fan-out, which queries several beacon nodes and chooses one response, as far as currently possible. A failed
+    /// fan-out can still recover if one of its responses becomes usable later.
     pub(super) fn advance_fan_out(&mut self, duty: Duty, out: &mut Vec<Output>) {
         loop {
             let confirmed = self.confirmed_checkpoints(duty.slot);
@@ -136,9 +137,11 @@ impl Engine {
         }
     }
 
-    /// Starts a timer that marks the beacon node request for the duty's value as overdue, so that peers can be told not to wait for this
-    /// node. For duties that send one request instead of querying several beacon nodes. Block proposals get no timer, because they end too
-    /// soon for it to help.
+    /// Starts a timer for the beacon node request that fetches the duty's data. When the timer fires, peers are told not to wait for this
+    /// node.
+    ///
+    /// This is for duties that send one request instead of querying several beacon nodes. Block proposals get no timer, because it would
+    /// fire too late to save the block.
     pub(super) fn watch_request(&mut self, duty: Duty) {
         let overdue_at = self.now.plus_ms(LAST_RESORT_MS);
         let own = &mut self.agreement(duty).own;
@@ -147,7 +150,8 @@ impl Engine {
         }
     }
 
-    /// Notifies the peers not to wait for this node's value. The request continues, and its response is still used.
+    /// Handles an overdue beacon node request for the duty's data, by telling the peers not to wait for this node. The request is not
+    /// cancelled, and a late response is still used.
     pub(super) fn note_overdue_request(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         let own = &mut self.agreement(duty).own;
@@ -169,8 +173,10 @@ impl Engine {
         self.take_own_value(duty, value, info, out);
     }
 
-    /// Returns the next action of an attestation fan-out. Until the attestation is due, only beacon nodes that have announced the slot's
-    /// block are queried. The others would return the previous block, and in an epoch's first slot a different target. After that, all are
+    /// Returns the next step in fetching attestation data from several beacon nodes.
+    ///
+    /// Until the attestation is due, only beacon nodes that have announced the slot's block are queried. Any other beacon node would vote
+    /// for the previous block. In an epoch's first slot, it would also have a different target. Once the attestation is due, all are
     /// queried and the newest head wins.
     fn next_for_attestation(&self, duty: Duty, fan_out: &FanOut, confirmed: Option<Checkpoints>) -> Next {
         let now = self.now;
@@ -257,9 +263,10 @@ impl Engine {
         request.tries < QUICK_TRIES && (has_updates || self.now >= request.at.plus_ms(RETRY_DELAY_MS))
     }
 
-    /// Returns the next step in choosing among the beacon nodes' blocks. A block is requested from every preferred beacon node. This node
-    /// then waits for those that are up to date with its chain head. The wait lasts until the time for building blocks is up, and at least
-    /// briefly after the first of them responds.
+    /// Returns the next step in choosing among the beacon nodes' blocks.
+    ///
+    /// A block is requested from every beacon node in `Ranking::preferred`. This node waits only for those that are up to date with its
+    /// chain head. It waits until the deadline for building blocks, or until shortly after the first response if that is later.
     fn next_for_block(&self, duty: Duty, fan_out: &FanOut) -> Next {
         let now = self.now;
         let local = &self.beacon.local;

@@ -1,8 +1,9 @@
 //! Detects stale beacon node responses: those that are older than the head that the same beacon node has announced. A cache or a load
 //! balancer can cause this.
 //!
-//! A stale response is used only once the duty cannot wait any longer. The `fan_out` module applies this rule to attestation data, and the
-//! schedule applies it to duties. Aggregates and contributions are requested by root, so they cannot belong to another head.
+//! A stale response is used only as a last resort, when time is running out. `fan_out` applies this rule to attestation data, and
+//! `Schedule` applies it to the lists of upcoming duties. Aggregates and contributions are requested by root, so they cannot belong to
+//! another head.
 
 use eth::{PayloadAttestationData, Root, Slot};
 
@@ -15,8 +16,10 @@ use crate::{BeaconNodeId, Duty};
 const OLD_PARENT_TIMEOUT_MS: i64 = 600;
 
 impl Engine {
-    /// Whether a block from beacon node `source` builds on a `parent` that is older than the head which `source` itself has announced.
-    /// Applies only if that head arrived in time for its slot's attestations. The chain would then keep the head and orphan the new block.
+    /// Whether beacon node `source` built its block on an outdated `parent`, one that is older than the head that `source` itself
+    /// announced.
+    ///
+    /// This counts only if that head arrived in time to be attested to. The chain would keep such a head, and orphan the new block.
     pub(super) fn is_parent_stale(&self, duty: Duty, source: BeaconNodeId, parent: Root) -> bool {
         let Some(head) = self.schedule.head() else { return false };
         let has_announced_it = self.beacon.local.head(source).is_some_and(|own| own.root == head.root);

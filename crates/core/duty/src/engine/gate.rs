@@ -5,7 +5,8 @@
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client submits a signature.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 //!
-//! The rollback check, the doppelganger check and the brake collect their evidence in other modules. Only this module acts on it.
+//! Other modules collect the evidence for stopping: an outdated ledger (the rollback check), a doppelganger, or a slashed validator (the
+//! brake). Only this module acts on that evidence.
 
 use std::collections::BTreeSet;
 
@@ -21,17 +22,18 @@ use crate::{Duty, DutyKind, EngineEvent, Output, Reason, Signed};
 
 /// Whether the engine may request a permit from the ledger to sign a decided attestation or block.
 enum RequestVerdict {
-    /// The request goes to the ledger, which decides.
+    /// Nothing blocks signing so far, so the engine asks slashing protection (the ledger) for permission to sign.
     Open,
-    /// The permit is not requested yet, for the given `Reason`. The check is repeated whenever that reason may no longer apply.
+    /// Signing is paused for the given `Reason`, so slashing protection is not asked yet. The engine tries again whenever that reason may
+    /// no longer apply.
     Wait(Reason),
     /// The request is refused for these validators, for the rest of this duty.
     Closed(Vec<(GroupKey, Rejection)>),
 }
 
 impl Engine {
-    /// If the gate allows signing, requests a permit from the ledger for the decided value. No signature of the value leaves the node
-    /// before the permit is on disk.
+    /// Asks slashing protection (the ledger) for a permit to sign the decided value, unless one of this module's safety rules blocks
+    /// signing. No signature of the value leaves the node before the permit is on disk.
     pub(super) fn request_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
@@ -107,12 +109,11 @@ impl Engine {
         }
     }
 
-    /// Returns why this node must not sign a decided attestation yet. Either our beacon nodes contradict the source checkpoint, or they
-    /// have not confirmed it. In the second case, this function polls their checkpoints.
+    /// Returns why this node must not sign a decided attestation yet. Either the local beacon nodes contradict the source checkpoint, or
+    /// they have not confirmed it. In the second case, this function polls their checkpoints.
     ///
-    /// A consensus quorum can decide on a source checkpoint that this node never checked. Refusing to sign helps only if the nodes in that
-    /// quorum are too few to produce the signature without us. So the source is checked only if the signing threshold is larger than the
-    /// quorum.
+    /// A consensus quorum can decide on a source that this node never checked. The source is checked here only if the signing threshold is
+    /// larger than the quorum. Otherwise that quorum could complete the signature without this node, so refusing would not help.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);
@@ -225,8 +226,8 @@ impl Engine {
         }
     }
 
-    /// Returns the permit's validators for which another process may have signed a conflicting message. The ledger granted the permit
-    /// before it learned of that process.
+    /// Returns the validators in `permit` for which a duplicate of this node, running with the same key shares, may have signed a
+    /// conflicting message. The ledger granted the permit before the duplicate was detected.
     fn keys_in_conflict(&self, permit: &Permit) -> BTreeSet<GroupKey> {
         let may_conflict = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
         permit.granted().iter().filter(may_conflict).map(|item| item.key).collect()

@@ -162,9 +162,10 @@ impl Engine {
         self.combine_partials(duty, out);
     }
 
-    /// Returns the peers that can safely be sent more than one signature per validator, as needed for a validator in several sync
-    /// subcommittees. Older Charon versions keep only the first signature that arrives for a validator, and messages can be reordered. So
-    /// those peers are sent only the first subcommittee's signature.
+    /// Returns the peers that can handle more than one signature per validator, as needed for a validator in several sync subcommittees.
+    ///
+    /// Older Charon versions are left out, and get only the first subcommittee's signature. They keep whichever signature arrives first for
+    /// a validator, and messages can be reordered.
     fn readers_of_further_sets(&self) -> Vec<To> {
         if self.plural_readers.values().all(|reads| *reads) {
             return vec![To::All];

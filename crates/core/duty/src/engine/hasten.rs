@@ -1,4 +1,5 @@
-//! The fast protocol's two latency optimisations: a leaderless first round, and rounds that the nodes agree to skip early.
+//! Two consensus optimisations of the fast protocol, which a cluster uses when it has no Charon-only nodes. In round 1, each node votes for
+//! its own value without waiting for a leader. And nodes can agree to skip a round before its timer expires.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +16,8 @@ const BUILD_BUDGET_MS: i64 = 500;
 /// How long into the slot a leader may take to propose its block, if the cluster accepts builder blocks. Beacon nodes wait up to a second
 /// for bids, so this is longer than `BUILD_BUDGET_MS`.
 ///
-/// It spans the whole first round of the QBFT timer, so that the leader is not skipped early. A node that takes over from a skipped leader
-/// could keep the block's fees.
+/// The leader gets the whole first round of the QBFT timer. If it could be skipped earlier, the next leader could take over and keep the
+/// block's fees.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
 /// The minimum round timeout once a block has arrived and has not been rejected. If a Byzantine peer withholds its vote, the quorum needs
@@ -27,8 +28,8 @@ const BLOCK_VOTES_MS: i64 = 1_000;
 const BYTE_NS: i64 = 320;
 
 impl Engine {
-    /// Applies the leaderless first round and round skipping to the duty's consensus instance. Called whenever the instance, this node's
-    /// value or the peers change.
+    /// Applies the fast protocol's shortcuts to the duty's consensus instance: voting for this node's own data in round 1 without a leader,
+    /// and skipping rounds early. Called whenever the instance, this node's data or the peers change.
     pub(super) fn apply_fast_rules(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if !self.speaks_fast() || self.voting_agreement(duty).is_none() {
             return;
@@ -87,7 +88,7 @@ impl Engine {
         self.validate_open_values(duty, out);
     }
 
-    /// Sends a skip request if the current round cannot succeed or has timed out. Otherwise schedules the next check.
+    /// Asks the peers to move on to a later round, if the current one cannot succeed or has timed out. Otherwise schedules the next check.
     fn skip_round_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         if self.voting_agreement(duty).is_none_or(|agreement| !agreement.round_timeout.is_on) {
@@ -123,8 +124,11 @@ impl Engine {
         self.step_consensus(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
     }
 
-    /// Returns when this node will request to skip the current round, which last changed at `since`. The timeout does not start until the
-    /// local beacon node has responded, because the leader's beacon node is probably no faster.
+    /// Returns when this node will give up on the current round and ask its peers to skip it. `since` is when the round or its proposal
+    /// last changed.
+    ///
+    /// The timeout does not start until the local beacon node has returned the duty's data, because the leader's beacon node is probably no
+    /// faster.
     fn round_timeout_ends(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
         let begins = self.round_timeout_begins(duty, agreement, since)?;
         let timeout_ns = agreement.round_timeout.length_ns(self.first_round_timeout_ns(duty, agreement));
@@ -144,7 +148,7 @@ impl Engine {
     }
 
     /// Returns the round timeout before any doubling. It includes the time to send each peer a value as large as this node's, which
-    /// round-trip times do not capture. Otherwise a full block would be skipped while still in transit, and so would the next leader's.
+    /// round-trip times do not capture. Without that, every round with a full block would time out while the block was still in transit.
     fn first_round_timeout_ns(&self, duty: Duty, agreement: &Agreement) -> i64 {
         let own = agreement.own.value.as_ref().map_or(0, |value| value.bytes.len());
         let sent = i64::try_from(own * (self.config.peers - 1)).unwrap_or(i64::MAX);

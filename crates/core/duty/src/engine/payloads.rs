@@ -1,5 +1,5 @@
-//! Distributes the payload envelope of a decided blinded block (Gloas). The node that built it sends it after the decision, and the others
-//! sign it once it arrives.
+//! Distributes the payload envelope of a decided blinded block (Gloas). After the decision, the node that built the block sends the
+//! envelope to the other nodes. They sign the envelope once it arrives.
 
 use std::sync::Arc;
 
@@ -84,8 +84,8 @@ impl Engine {
         }
     }
 
-    /// Drops the envelopes that do not match the decided block, and reports their senders as faulty. An honest peer sends one only after
-    /// the decision.
+    /// Drops the payload envelopes that do not match the decided block, and reports their senders as faulty. An honest peer's envelope
+    /// always matches, because it is sent only after the decision.
     pub(super) fn drop_false_payloads(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(decided) = self.decided_block(duty).cloned() else { return };
         self.duties.state(duty).whole_blocks.of_peers.retain(|peer, whole| {

@@ -38,8 +38,8 @@ impl Engine {
         set.partials.iter().filter_map(|(key, partial)| shown((key, &partial.signed))).collect()
     }
 
-    /// Starts a job that verifies selection proofs taken from a peer's aggregates or contributions. A peer signs only once per validator
-    /// and subcommittee (an `Assignment`), so it supplies at most one proof for each.
+    /// Starts a job that verifies selection proofs taken from a peer's aggregates or contributions. The work is bounded: a peer signs only
+    /// once per validator and subcommittee, so it can supply only one proof per `Assignment`.
     pub(super) fn verify_proofs(&mut self, proofs: Vec<ShownProof>, out: &mut Vec<Output>) {
         if proofs.is_empty() || self.jobs.len() >= MAX_JOBS {
             return;

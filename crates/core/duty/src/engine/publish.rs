@@ -73,9 +73,10 @@ impl Engine {
         }
     }
 
-    /// Records the proposer of the decided block as the validator that is expected to do this duty. This node's beacon node may have named
-    /// another validator, because it lags or because of a reorg. A slot has only one block, so the new validator replaces the old one and
-    /// the duty is reported once.
+    /// Records the decided block's proposer as the validator that performs this duty.
+    ///
+    /// The local beacon node may have named another proposer, because it lags or because of a reorg. That validator is replaced rather than
+    /// reported as a second duty, since a slot has only one block.
     pub(super) fn expect_decided_proposer(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(&Content::Proposer { key, .. }) = self.decision(duty) else { return };
         if !self.is_ours(&key) {

@@ -13,7 +13,7 @@ use crate::{
     EngineEvent, Marker, Output, PeerWatermarks, Signed, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
-/// Creates the rollback check for a node that starts at `now`.
+/// Creates the check that detects an outdated slashing protection database (the rollback check), for a node that starts at `now`.
 pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackCheck {
     let others = config.peers.saturating_sub(1);
     let size = ClusterSize { others, faults: qbft::faults(config.peers) };
@@ -32,9 +32,9 @@ pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackChec
 
 /// Returns the time until which a newly started node only observes. It does not vote in instances that start before then.
 ///
-/// Two quorums must share an honest node. In a cluster of three, no node may be Byzantine, and two quorums share only one node. If that
-/// node runs twice, each of its processes can be in a different quorum. So a starting node waits until it would have learned of another
-/// process, which is two slots after its first connection to a peer.
+/// This matters in clusters that tolerate no Byzantine node. In a cluster of three, two quorums share only one node. If that node is
+/// started twice by mistake, each copy can join a different quorum, which breaks consensus. So a starting node waits until its peers would
+/// have reported another copy: two slots after its first connection to a peer.
 pub(super) fn observes_until(
     peers: usize,
     began: Time,
@@ -48,7 +48,7 @@ pub(super) fn observes_until(
 }
 
 impl Engine {
-    /// Restores what a previous process of this node recorded about its peers.
+    /// Restores the stored record of the highest epochs and slots that each peer has signed, as saved by this node's previous run.
     pub fn remembering(mut self, mut memory: PeerMemory) -> Engine {
         memory.seen.retain(|peer, _| self.is_other_peer(*peer));
         memory.linked.retain(|peer, _| self.is_other_peer(*peer));
@@ -200,7 +200,8 @@ impl Engine {
         self.release_withheld(out);
     }
 
-    /// Queries the watermarks of all connected peers. Peers that do not support the protocol are skipped until they reconnect.
+    /// Asks all connected peers for their watermarks: the highest epochs and slots that they have seen this node sign. Peers that do not
+    /// support this query are skipped until they reconnect.
     fn query_all_watermarks(&self, out: &mut Vec<Output>) {
         for peer in &self.connected {
             if !self.rollback.trust.lacks_support(*peer) {
@@ -235,7 +236,8 @@ impl Engine {
         }
     }
 
-    /// Forgets peer processes that have ended, and persists the peers' watermarks.
+    /// Performs the rollback check's periodic cleanup. Forgets the peers' past runs, which are tracked to detect a node that runs twice.
+    /// Also persists the highest epochs and slots that each peer has signed.
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
         self.rollback.duplicates.sweep(self.now);

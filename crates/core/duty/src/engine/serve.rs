@@ -93,8 +93,10 @@ impl Engine {
         out.push(Output::Verify { job, items: vec![item] });
     }
 
-    /// Refuses the validator client's request for a block, unless the refusal may be due to outdated proposer duties that this node is
-    /// refetching. The client may already have the new duties, so the request then waits until the beacon node has returned them.
+    /// Handles a validator client's block request that failed a check with `reason`. Normally rejects the request.
+    ///
+    /// But if this node is refetching its proposer duties, the failure may be due to its outdated duties, and the client may already have
+    /// the new ones. The request then waits until the beacon node has returned them.
     fn refuse_or_hold_block(
         &mut self,
         request: RequestId,

@@ -105,7 +105,8 @@ impl Engine {
         }
     }
 
-    /// Notifies the peers immediately if a request for a value has failed, or has succeeded after a failure.
+    /// Notifies the peers immediately if this node has failed to fetch a duty's data from its beacon node, or has succeeded after a
+    /// failure.
     pub(super) fn announce_failures(&mut self, out: &mut Vec<Output>) {
         let failed = self.failed_duties();
         if self.speaks_fast() && failed != self.announced.failed {
@@ -141,8 +142,8 @@ impl Engine {
         Output::SendMessage { to: To::Peer(peer), message: PeerMessage::Status(status) }
     }
 
-    /// Returns the first slot in whose consensus instances this node votes, or `None` if it is not voting. A node that does not know its
-    /// duties starts no instance.
+    /// Returns the first slot in whose consensus instances this node votes. `None` if it is not voting, for example because it does not
+    /// know its duties yet and so cannot start any instance.
     fn votes_from(&self) -> Option<Slot> {
         let knows_duties =
             self.schedule.knows(&self.window, Duty::new(self.slot_at(self.now), DutyKind::Attester));

@@ -205,15 +205,15 @@ impl SubmittedItem {
 ///
 /// Validator clients without distributed validator support embed their own key share's partial proof instead.
 pub(super) struct EmbeddedProof {
-    /// The selection proof duty that this proof belongs to.
+    /// The duty in which the cluster signs this selection proof, as opposed to the later aggregation duty that uses it.
     duty: Duty,
     key: GroupKey,
     signing_root: Root,
     /// Whether the embedded proof could be the complete (combined) selection proof, and so must also be verified against the validator's
     /// key. True only if this node does not know the complete proof yet.
     may_be_complete: bool,
-    /// The embedded selection proof, stored as a partial signature from this node's key share. That is what it is if the validator client
-    /// has no distributed validator support.
+    /// The embedded selection proof, treated as a partial signature from this node's key share. A validator client without distributed
+    /// validator support embeds such a partial signature.
     partial: Partial,
 }
 
@@ -232,8 +232,8 @@ impl EmbeddedProof {
         of_validator.into_iter().chain([of_share])
     }
 
-    /// Classifies this proof as complete, partial or wrong. Each call of `is_next_good` must return the next signature verification result,
-    /// in the order that `verifications` listed them.
+    /// Determines which key signed this proof: the validator's key (complete), this node's key share (partial), or neither (wrong).
+    /// `is_next_good` must yield one result for each check that `verifications` returned, in the same order.
     fn validate(self: Box<Self>, is_next_good: &mut impl FnMut() -> bool) -> Selection {
         let is_complete = self.may_be_complete && is_next_good();
         // Consume this result also for a complete proof. Otherwise the next item would take it for that of its own signature.
@@ -258,7 +258,7 @@ fn item_results(request: RequestId, items: &[SubmittedItem], unverified: Reason,
     out.push(Output::Respond { request, response: ClientResponse::Received(responses) });
 }
 
-/// Builds the request that a worker needs to verify a partial signature.
+/// Builds the item for an `Output::Verify` job that checks `partial` against its key share.
 pub(super) fn verification(key: GroupKey, signing_root: Root, partial: &Partial) -> Verify {
     Verify { key, share: Some(partial.share), signing_root, signature: partial.signature }
 }

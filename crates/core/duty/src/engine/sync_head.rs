@@ -11,8 +11,8 @@ use crate::{
     ClientQuery, ClientResponse, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To,
 };
 
-/// How long before sync committee messages are due a validator client may request the head to sign, as a fraction of a slot (1/n). A client
-/// requests it earlier only if the slot's block has arrived.
+/// The margin for early requests for the head to sign in sync committee messages, as a fraction of a slot (1/n). A validator client's
+/// request within this margin before the due time is a regular one. A client asks sooner than that only if the slot's block has arrived.
 const EARLY_PART: i64 = 24;
 
 /// How long after sync committee messages are due this node may keep waiting for a better head to sign, as a fraction of a slot (1/n).
@@ -54,7 +54,8 @@ impl Engine {
         self.choose_sync_head(duty, out);
     }
 
-    /// Notifies the peers that this node's sync committee members would sign or have signed `root`, unless that was already sent.
+    /// Tells the peers that `root` is this node's choice of head for its sync committee messages, whether or not they are signed yet. Does
+    /// nothing if that root was already announced.
     pub(super) fn claim_sync_head(&mut self, duty: Duty, root: Root, out: &mut Vec<Output>) {
         if !self.is_fast() {
             return;
@@ -88,7 +89,8 @@ impl Engine {
         self.choose_sync_head(duty, out);
     }
 
-    /// Responds to the pending head requests if the head can be chosen now, and otherwise schedules a retry.
+    /// Answers the validator client's pending requests for the head block to sign in its sync committee messages. If this node must first
+    /// wait for more information, such as its peers' heads, schedules a retry instead.
     pub(super) fn choose_sync_head(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         let last_moment = self.latest_sync_choice(duty);
@@ -140,8 +142,10 @@ impl Engine {
         }
     }
 
-    /// Returns the slot's block as a head to announce to the validator client, if enough peers have the block and the local beacon nodes do
-    /// not. Returns `None` once the client has requested a head for its sync committee messages, or has signed one.
+    /// Returns the slot's block, if enough peers have it and the local beacon nodes do not. It can then be announced to the validator
+    /// client as the new head.
+    ///
+    /// Returns `None` once the client has started on its sync committee messages, by requesting or signing a head.
     fn peers_head(&self, duty: Duty) -> Option<Head> {
         let heads = &self.duties.get(&duty)?.sync_heads;
         // With fewer peers than this, the older head can still reach the threshold.

@@ -18,7 +18,7 @@ pub(super) enum EngineTimer {
     Status,
     /// Fires when the beacon nodes' health should be reviewed.
     Review,
-    /// Fires with the earliest [`Timer`] of any duty.
+    /// Fires when the next per-duty [`Timer`] expires, whichever duty it belongs to.
     Duties,
     /// Fires when the beacon nodes' checkpoints should be polled.
     PollCheckpoints,

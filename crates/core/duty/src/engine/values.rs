@@ -24,8 +24,9 @@ impl Engine {
         }
     }
 
-    /// Schedules a request for the value if it is missing. The first request is delayed briefly if the value is probably on its way: a
-    /// block from its leader, or identical data from the local beacon node.
+    /// Schedules a request to peers for the consensus value with this `hash`, if it is missing. The first request is delayed briefly if the
+    /// value is probably on its way. A leader may still be sending its block, or the local beacon node may be about to return the same
+    /// data.
     pub(super) fn plan_value_request(&mut self, duty: Duty, hash: Hash) {
         let now = self.now;
         let soon = self.after_a_round_trip();
@@ -77,8 +78,10 @@ impl Engine {
         }
     }
 
-    /// Reports the peers that voted for a value but did not deliver it on request. Called when another value is decided, which ends the
-    /// requests. The report is made here because skipped rounds often end before every peer has been queried for the missing value.
+    /// Reports the peers that voted for a value other than `decided`, but did not deliver that value on request.
+    ///
+    /// Called on a decision, which cancels those requests. When rounds are skipped, the decision often comes before every peer has been
+    /// asked, so the failure would otherwise go unreported.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
         for (value, requested) in requests.overdue() {
@@ -135,8 +138,8 @@ impl Engine {
         self.validate_open_values(duty, out);
     }
 
-    /// Repeats this node's consensus messages once their values have arrived. In Charon's protocol a message carries its values, so
-    /// peers with only that protocol did not get these messages before.
+    /// Resends this node's consensus messages to Charon-only peers, once the values that they refer to have arrived. Charon's protocol
+    /// attaches the values to each message, so the messages could not be sent to those peers earlier.
     pub(super) fn resend_votes_with_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.agreement(duty).owes_old_peers) {
             for peer in self.presence.possibly_old().collect::<Vec<_>>() {

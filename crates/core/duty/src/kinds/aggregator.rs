@@ -133,7 +133,8 @@ impl Steps for Aggregator {
     }
 }
 
-/// For each assignment whose selection proof is complete, returns whether it aggregates in `slot`.
+/// Returns whether each validator is selected as an aggregator in `slot`. Lists only validators whose combined selection proof this node
+/// has.
 fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
     let Some(on_duty) = view.attesters(slot) else { return BTreeMap::new() };
     let proofs = view.signatures(slot, DutyKind::PrepareAggregator);

@@ -165,15 +165,17 @@ fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
         .collect()
 }
 
-/// Whether several contributions of one validator can be proposed: a quorum is known to accept them, and no peer is known to accept
-/// only one (docs/protocol/wire.md 4.7).
+/// Whether this node may propose several sync contributions for one validator. A quorum must be known to support that, and no peer may be
+/// known not to (docs/protocol/wire.md 4.7).
 fn all_read_plurals(view: View<'_>) -> bool {
     let readers = 1 + view.plural_readers.values().filter(|reads| **reads).count();
     readers >= qbft::quorum(view.config.peers) && view.plural_readers.values().all(|reads| *reads)
 }
 
-/// Whether the validator is a member of the subcommittee. Returns true while the slot's duties are unknown. Proofs are kept for two epochs,
-/// and without this check a peer could send one for every validator and subcommittee.
+/// Whether the validator is a member of the sync subcommittee. Returns true while the slot's duties are unknown.
+///
+/// Selection proofs are kept for two epochs. Without this check, a peer could make this node store one for every validator and
+/// subcommittee.
 fn may_sit(view: View<'_>, key: &GroupKey, slot: Slot, subcommittee: SubcommitteeIndex) -> bool {
     let members = view.schedule.sync_committee(view.window, slot);
     !view.knows(slot, DutyKind::SyncMessage)

@@ -24,8 +24,8 @@ impl Steps for Exit {
         !is_other && view.spec().first_slot(exit.epoch) == slot
     }
 
-    /// Returns the validators for which this node already stores `MAX_EXITS` partial exit signatures from `share`, not counting those for
-    /// `slot`. Exits never expire, so their number must be limited.
+    /// Returns the validators for which `share` has reached its quota of `MAX_EXITS` stored partial exit signatures. Signatures for `slot`
+    /// itself do not count. The quota is needed because exits never expire.
     fn used_up(&self, view: View<'_>, slot: Slot, share: ShareIndex) -> BTreeSet<GroupKey> {
         let others = view.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Exit && duty.slot != slot);
         let mut counts: BTreeMap<GroupKey, usize> = BTreeMap::new();

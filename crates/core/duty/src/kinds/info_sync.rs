@@ -1,5 +1,5 @@
-//! Agreeing on the priorities that the peers have in common. Nothing is signed for this duty: the node starts it with the priorities
-//! that peers reported.
+//! The duty in which the nodes agree on the versions, protocols and block types that they all can use. Charon calls these *priorities*.
+//! Nothing is signed for this duty. The node starts it with the priorities that its peers reported.
 
 use eth::Slot;
 

@@ -65,7 +65,8 @@ fn whole<'a>(view: View<'a>, slot: Slot) -> Option<&'a Arc<Proposal>> {
     view.duties.get(&Duty::new(slot, DutyKind::Proposer))?.whole_blocks.whole_of(decided(view, slot)?.1)
 }
 
-/// The decided block and its proposer, if the ledger has permitted the block. The block commits to its payload, so one permit covers both.
+/// Returns the decided block and its proposer, if the slashing ledger has allowed the block to be signed. The block commits to its payload,
+/// so the payload needs no separate slashing check.
 fn permitted_block<'a>(view: View<'a>, slot: Slot) -> Result<(&'a GroupKey, &'a Arc<Proposal>), Reason> {
     let permit = view.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(DutyState::permit);
     let ((key, proposal), permit) = decided(view, slot).zip(permit).ok_or(Reason::NotTheDecidedValue)?;

@@ -109,12 +109,13 @@ impl Steps for Proposer {
         }
     }
 
-    /// Selects the block to publish with the group signature.
+    /// Selects which copy of the block to publish with the combined signature.
     ///
-    /// The signature does not cover blobs or their proofs, so a peer's signed block may have wrong ones. The decided block has the right
-    /// ones. A peer's block is therefore published only if this node has no decided block with the signed root.
+    /// The decided block is preferred. A peer's copy may have wrong blobs or proofs, because the signature does not cover them. So a peer's
+    /// copy is used only if this node has no decided block with the signed root.
     ///
-    /// If another node holds the payload, that node publishes. This node then publishes only if it has requested the full block.
+    /// If another node blinded the decided block, that node has the payload and publishes. This node then publishes only after fetching the
+    /// full block from a peer.
     fn publications(
         &self,
         view: View<'_>,
@@ -147,9 +148,10 @@ impl Steps for Randao {
     }
 }
 
-/// Returns the local beacon node's status for a block's parent. If the parent is the latest announced head, the head event normally
-/// provides the status. But an old head may no longer be near the tip, since head events may have stopped. Its status is then requested
-/// from the beacon node, as for any other block.
+/// Returns the local beacon node's status for a block's parent.
+///
+/// If the parent is the latest announced head, the status comes from the head event, unless that head is old. Head events may then have
+/// stopped while the chain moved on, so the status must be queried as for any other block.
 fn parent_status(view: View<'_>, slot: Slot, agreement: &Agreement, parent: &Root) -> Option<BlockStatus> {
     if is_head_old(view, slot) {
         return agreement.own.blocks.get(parent).copied().flatten();

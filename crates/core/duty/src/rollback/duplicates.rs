@@ -1,10 +1,10 @@
 //! Detects a peer that runs twice, as two processes with the same node key.
 //!
-//! After a restart, late messages of the old process must not look like a second process. So this node puts a timestamp into each reply,
-//! and the peer's next query repeats that timestamp. Only a process that was running at that time can know the timestamp.
+//! Seeing two process IDs is not enough, because messages from an old process can arrive after a restart. So this node puts a timestamp
+//! into each reply, and the peer echoes it in its next query. A process can only echo a timestamp if it was running at that time.
 //!
-//! So a process was running at least from its first repeated timestamp to its last one. If the time spans of two processes overlap, both
-//! ran at once.
+//! Each process was therefore running from its first echoed timestamp to its last. If these intervals overlap for two processes, both ran
+//! at once.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,8 @@ impl DuplicateDetector {
         DuplicateDetector { processes_by_peer: BTreeMap::new(), timeout_ns }
     }
 
-    /// Records which of the peer's processes sent the query.
+    /// Handles a peer's periodic rollback check query. Records which of the peer's processes sent it, and when that process is known to
+    /// have been running.
     pub(crate) fn note_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         let processes = self.processes_by_peer.entry(peer).or_default();
         // A query echoes the timestamp of this node's last reply. The echo proves that the querying process was running at that time. A

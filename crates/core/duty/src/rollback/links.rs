@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use qbft::{PeerIndex, Time};
 
-/// Tracks each peer's *link*: its current period of uninterrupted contact. A connection may be dead long before either side detects it, so
-/// only a peer's queries show that its link is alive.
+/// Tracks each peer's *link*: its current period of uninterrupted contact. A connection may be dead long before either side detects it. So
+/// a link counts as alive only while the peer's periodic rollback check queries keep arriving.
 #[derive(Debug)]
 pub(crate) struct Links {
     /// Contact with a peer counts as interrupted if more than this time passes between two of the peer's rollback check queries.
@@ -22,7 +22,8 @@ struct Link {
 }
 
 impl Links {
-    /// Creates a tracker that has had no contact with any peer yet.
+    /// Creates an empty table of peer links. `slot_ns` is the slot duration, which determines how long a peer may be silent before its link
+    /// counts as interrupted.
     pub(crate) fn new(slot_ns: i64) -> Links {
         // Peers send a query every half slot. After an interruption, they resend the last slot's signatures. So a peer can be silent for up
         // to 1.5 slots without any signature being missed.
@@ -36,8 +37,8 @@ impl Links {
         self.links.insert(peer, Link { since, last_query: now });
     }
 
-    /// After a short restart, treats contact with each peer in `linked_since` as uninterrupted. `linked_since` holds the time since which
-    /// this node's previous process had been in uninterrupted contact with each peer.
+    /// Restores the links saved before a short restart, as if contact had never been interrupted. `linked_since` holds the start time of
+    /// each peer's link.
     pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
         for (peer, since) in linked_since {
             self.links.insert(peer, Link { since, last_query: now });

@@ -30,8 +30,9 @@ pub(crate) struct OwnDuplicates {
     faults: usize,
     reports: BTreeMap<PeerIndex, (InstanceId, Time)>,
     status: DuplicateStatus,
-    /// Set when peers report that an older process is running with this node's identity. This process signs no attestation or block before
-    /// this time, even if the reports stop. A peer that restarts may stop reporting the older process while that process still runs.
+    /// This process signs no attestation or block before this time. Set when peers report an older process with this node's identity.
+    ///
+    /// The deadline holds even if the reports stop. The older process may still be running, and the reporting peer may just have restarted.
     silent_until: Option<Time>,
     timeout_ns: i64,
 }

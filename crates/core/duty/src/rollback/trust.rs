@@ -1,9 +1,9 @@
 //! Decides whether this node's slashing ledger may be trusted, and what may be signed until then.
 //!
 //! The ledger is written before a partial signature leaves the node. So if a peer has seen a signature that is missing from the ledger, the
-//! ledger is an old copy. On startup, a node therefore queries each peer for the highest signatures that the peer has seen from it. The
-//! response is the peer's *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign at or
-//! below a floor.
+//! ledger is an old copy. On startup, a node therefore queries each peer for the highest epochs and slot that the peer has seen it sign.
+//! The response is the peer's *claim*. Before it signs, the node raises the ledger's *floors* to these claims. The ledger refuses to sign
+//! at or below a floor.
 //!
 //! A claim may be false. So a single peer can raise the floors only up to a limit: the highest slot and target epoch that an earlier
 //! process of this node could have signed. A false claim then costs at most the duties of the epoch in which the node started. A higher
@@ -12,9 +12,9 @@
 //! Raising the floor for the source epoch always requires f + 1 peers. The ledger refuses attestations with a lower source, so a false
 //! floor would block attestations until the chain finalizes that epoch.
 //!
-//! A signature can be *lost*: missing from both the ledger and the claims. A lost signature is older than this process. If an honest peer
-//! has received all our messages since time T, a lost signature is also older than T. The node takes T or the start of this process,
-//! whichever is earlier. [`PreviousSignatures`] converts that time to an epoch and a slot. The node signs only for later epochs and slots.
+//! A signature can also be *lost*: missing from both the ledger and the claims. Nothing signed since this process started can be lost. Nor
+//! can anything signed since an honest peer began to receive all of this node's messages. [`PreviousSignatures`] converts the earlier of
+//! these two times to an epoch and a slot. The node signs only for later epochs and slots.
 
 mod claims;
 mod clearance;
@@ -46,35 +46,38 @@ pub(crate) struct ClusterSize {
     pub(crate) faults: usize,
 }
 
-/// The state of the check that decides whether the ledger is trusted.
+/// The state of the rollback check, which decides whether the slashing ledger can be trusted to protect against all of this node's past
+/// signatures.
 #[derive(Debug)]
 pub(crate) struct Trust {
     size: ClusterSize,
     /// When the rollback check began: at the start of this process, or when the node last withdrew its trust in the slashing ledger.
     began: Time,
-    /// Why the ledger is trusted, or `None` while it is not trusted.
+    /// Why the slashing ledger has passed the rollback check, or `None` while it has not passed.
     trust_reason: Option<TrustReason>,
-    /// Each peer's claim: the highest signatures that the peer has seen from this node. Only a peer's first claim counts, so a Byzantine
-    /// peer cannot raise the floors again and again.
+    /// Each peer's *claim*: the highest epochs and slot that the peer has seen this node sign. Claims raise the ledger's lower bounds for
+    /// signing. Only a peer's first claim counts, so a Byzantine peer cannot keep raising those bounds.
     claims: BTreeMap<PeerIndex, Watermarks>,
     /// The time since which each peer has been running and recording the signatures that it receives from this node. A peer is left out if
     /// its clock disagrees with the local clock.
     recording_since: BTreeMap<PeerIndex, Time>,
-    /// The time since which each peer has received every message from this node. Peers on an older release are left out.
+    /// For each peer, when its uninterrupted contact with this node began. The peer has missed none of this node's messages since then.
+    /// Peers on an older release are left out.
     linked_since: BTreeMap<PeerIndex, Time>,
-    /// The time after which every signature made by this node is accounted for in `claims`, the highest signatures that the peers report
-    /// having seen. This node stores those reports, so the time stays valid even if a peer restarts or later reports something else.
+    /// The peers' reports in `claims` cover everything that this node has signed since this time. Those reports are stored here, so this
+    /// remains true even if a peer restarts or later reports something else.
     peers_vouched_since: Option<Time>,
-    /// The time by which all earlier processes of this node had ended. A single peer is believed only about signatures that could have been
-    /// made by this time; a higher report is lowered to that limit. A slow local clock would make the limit too low, so the field is `None`
-    /// until the peers confirm our clock.
+    /// The time by which all earlier processes of this node had ended. A single peer's claim is capped at the highest epoch and slot that
+    /// could have been signed by then.
+    ///
+    /// `None` until the peers confirm the local clock, because a slow clock would make the cap too low.
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer reports an attestation from this node with a source epoch that neither the ledger nor f + 1 peers confirm.
+    /// Whether a peer claims that this node signed a source epoch that neither the ledger nor f + 1 peers confirm.
     ///
-    /// The peer may be lying, so the ledger does not store that epoch. But the peer may be right, and then the ledger lacks an attestation.
-    /// While this is set, the peers' replies alone are therefore not enough to trust the ledger.
+    /// The ledger does not store that epoch, because the peer may be lying. But if the peer is right, the ledger lacks an attestation. So
+    /// while this flag is set, the ledger cannot pass the rollback check on the peers' replies alone.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<PreviousSignatures>,
@@ -148,7 +151,8 @@ impl Trust {
         self.unsupported.contains(&peer)
     }
 
-    /// Stores the time at which the peer began to record signatures. Pass `None` if the peer's clock disagrees with the local clock.
+    /// Stores the time at which the peer began to record this node's signatures for the rollback check. Pass `None` if the peer's clock
+    /// disagrees with the local clock.
     pub(crate) fn set_recording_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -160,8 +164,8 @@ impl Trust {
         }
     }
 
-    /// Records that the peer has received all of this node's messages since the time `since`. That time is `None` if the peer's release
-    /// does not report it.
+    /// Stores when the peer's uninterrupted contact with this node began. The peer has missed none of this node's messages since then. Pass
+    /// `None` for a peer on an older release, which does not report this time.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -184,19 +188,19 @@ impl Trust {
         Some(recording_since.max(linked_since))
     }
 
-    /// Notes that another process of this node may have been signing until now.
+    /// Notes that another process of this node may have been signing until now. The cap on a single peer's claim is then recomputed, so
+    /// that it covers that process's signatures.
     pub(crate) fn note_other_process(&mut self) {
         // The next `take_floors` replaces `None` with the current time.
         self.earlier_processes_ended_by = None;
     }
 
-    /// Stores `claimed`, the highest signatures that `peer` says it has seen from this node. Only the peer's first such claim counts.
+    /// Stores a peer's *claim*: the highest epochs and slot that `peer` has seen this node sign. Only the peer's first claim counts.
     ///
-    /// The ledger may lack any claimed signature that this process did not send. So this method schedules a write that makes the ledger
-    /// refuse to sign at or below those signatures.
+    /// If the claim goes beyond what this process has sent, the ledger may lack those signatures. A ledger write is then scheduled that
+    /// forbids signing at or below them.
     ///
-    /// The claim is capped at `limit`, the highest epoch and slot that this node can have signed. A claim above `limit` cannot be correct.
-    /// Returns whether the claim had to be capped.
+    /// This node cannot have signed beyond `limit`, so the claim is capped there. Returns whether the claim had to be capped.
     pub(crate) fn take_claims(
         &mut self,
         peer: PeerIndex,
@@ -233,7 +237,7 @@ impl Trust {
         exceeds_limit
     }
 
-    /// Notes that the peer does not support the rollback check. Does nothing if the peer has already sent its claim.
+    /// Notes that the peer does not support the rollback check. Does nothing if the peer has already reported what it saw this node sign.
     pub(crate) fn mark_unsupported(&mut self, peer: PeerIndex) {
         if self.awaits_claim_of(peer) {
             self.unsupported.insert(peer);
@@ -246,17 +250,17 @@ impl Trust {
         self.unsupported.remove(&peer);
     }
 
-    /// Discards the peers' claims about this node's signatures, and the period that they cover. The next queries request a new claim from
-    /// every peer.
+    /// Discards the peers' reports of what they saw this node sign, along with `peers_vouched_since`, which was derived from them. The next
+    /// queries request a new report from every peer.
     pub(crate) fn reset_claims(&mut self) {
         self.claims.clear();
         self.peers_vouched_since = None;
     }
 
-    /// Distrusts the ledger again, and restarts the check as if the node had started now.
+    /// Stops trusting the slashing ledger, and restarts the rollback check as if the node had just started.
     ///
-    /// Forgets the peers' claims and all conclusions from them. That includes the reason for trusting the ledger, the upper bound on lost
-    /// signatures, and any dispute.
+    /// Discards the peers' reports of what they saw this node sign, and everything derived from them: `trust_reason`, `lost_bound` and
+    /// `is_disputed`.
     pub(crate) fn doubt(&mut self, now: Time) {
         self.reset_claims();
         // Assume, as on startup, that another process was signing up to this moment.
@@ -267,8 +271,8 @@ impl Trust {
         self.began = now;
     }
 
-    /// Advances the rollback check, which guards against a ledger that has lost signatures. If the ledger becomes trusted now, returns the
-    /// reason.
+    /// Re-evaluates whether the slashing ledger passes the rollback check, which guards against a ledger that has lost signatures. Returns
+    /// the reason if the ledger passes during this call. Returns `None` if it passed earlier, or does not pass yet.
     pub(crate) fn settle(&mut self, clocks: &mut Clocks, now: Time, window: &Window) -> Option<TrustReason> {
         // Call `confirmed_at` before the early return. The call records when the peers first confirmed the clock, and that time is needed
         // if trust is revoked later.
@@ -299,8 +303,9 @@ impl Trust {
         self.trust_reason.clone()
     }
 
-    /// Forbids signing in the slots and epochs up to `lost_until`, because the ledger might lack signatures from that time. Returns whether
-    /// two epochs have passed since `lost_until`. By then, the duties of that time have expired.
+    /// Forbids signing for the slots and epochs up to `lost_until`, because the ledger may lack signatures made before that time.
+    ///
+    /// Returns true once two epochs have passed since `lost_until`. The duties of any lost signatures have then expired.
     fn wait_out_lost_signatures(
         &mut self,
         lost_until: Time,
@@ -333,7 +338,8 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns a time T. Everything that this node has signed since T is in the ledger, or is covered by a peer's claim.
+    /// Returns the time since which none of this node's signatures can have been lost, or `None` if that time is not known yet. Every later
+    /// signature is in the ledger, or is covered by what the peers report having seen.
     fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
@@ -358,9 +364,10 @@ impl Trust {
         }
     }
 
-    /// Returns the time after which every signature of this node is accounted for in the peers' replies, which list the highest signatures
-    /// that they have seen from it. Returns `None` while too few peers have replied, or during the short grace period for the remaining
-    /// peers.
+    /// Returns the time since which the peers' claims cover everything that this node has signed. A claim holds the highest epochs and slot
+    /// that a peer has seen this node sign.
+    ///
+    /// Returns `None` while too few peers have replied, or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
         let have_all_responded = self.claims.len() + self.unsupported.len() == self.size.others;
         if !have_all_responded && now < self.grace_until(window) {
@@ -396,8 +403,8 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the time at which this node's previous process is assumed to have ended. The result can be later than `assumed_process_end`,
-    /// because it allows for a clock that was behind at startup.
+    /// Returns the latest time at which this node's previous process may still have been signing. This is `assumed_process_end`, moved
+    /// later if necessary in case the local clock was behind at startup.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
         // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was behind at startup.
@@ -411,11 +418,10 @@ impl Trust {
         Some(assumed_end.max(slot_before_confirmation))
     }
 
-    /// Returns the time by which the rollback check assumes that this node's previous process had ended. Normally this is when the check
-    /// began.
+    /// Returns the time by which this node's previous process is assumed to have ended. Normally this is when the rollback check began.
     ///
-    /// A cluster that tolerates no faulty node needs enough peers' replies for that assumption. Without them, the time is one epoch later,
-    /// and `None` is returned until two epochs have passed.
+    /// The exception is a cluster that tolerates no faulty node, if too few peers have replied. The previous process is then assumed to
+    /// have run for one more epoch. In that case, returns `None` during the check's first two epochs.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.peers_vouched_since.is_some();
@@ -432,8 +438,8 @@ impl Trust {
         Some(after(self.began, window.epoch_ns()))
     }
 
-    /// Returns until when the rollback check waits for every peer to report the signatures that it has seen from this node. After that, the
-    /// check proceeds with f + 1 replies.
+    /// Returns the deadline for all peers to report what they have seen this node sign. After the deadline, the rollback check proceeds
+    /// with f + 1 replies.
     fn grace_until(&self, window: &Window) -> Time {
         // The grace period is a twelfth of a slot, which is one second on mainnet.
         let grace_ns = window.slot_ns() / 12;
@@ -443,8 +449,8 @@ impl Trust {
     /// If a write is due, returns each validator's new floor: the limit at or below which the ledger must refuse to sign. The write then
     /// counts as in progress. The caller must write the floors, and pass the outcome to [`Trust::finish_raising`].
     ///
-    /// Call this only while the peers' clocks agree with the local clock. The first call's `now` limits how far a single peer can raise the
-    /// floors.
+    /// Call this only while the peers' clocks agree with the local clock, because the first call stores `now`. A single peer's claim can
+    /// raise the floors only to what could have been signed by that time.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,
@@ -472,10 +478,10 @@ impl Trust {
         Some(floors)
     }
 
-    /// Handles the outcome of the ledger write that [`Trust::take_floors`] began, which raises the limits at or below which the ledger
-    /// refuses to sign. Returns the validators for which the ledger lacked a signature, and the peers that reported those signatures.
+    /// Completes the ledger write that [`Trust::take_floors`] began. That write raises the ledger's lower bounds for signing. `outcome` is
+    /// the result of `Ledger::reconcile`, or `None` if the write failed and must be retried.
     ///
-    /// `outcome` is the result of `Ledger::reconcile`, or `None` if the write failed and must be retried.
+    /// Returns the validators for which the ledger lacked a signature, and the peers that reported those signatures.
     pub(crate) fn finish_raising(
         &mut self,
         outcome: Option<Vec<Behind>>,
@@ -499,8 +505,8 @@ impl Trust {
     /// Records a *dispute*: a peer reports a higher source epoch than the ledger has, and too few peers confirm it. The ledger might then
     /// lack an attestation.
     ///
-    /// If the rollback check began less than two epochs ago, that attestation could conflict with new ones, so the node stops trusting the
-    /// ledger. After that, the attestation is too old to conflict, so the dispute is only recorded.
+    /// During the first two epochs of the rollback check, a new attestation could conflict with the missing one, so the node stops trusting
+    /// the ledger. A later dispute is only recorded, because the missing attestation is too old to conflict.
     fn note_dispute(&mut self, now: Time, window: &Window) {
         self.is_disputed = true;
         if now < after(self.began, 2 * window.epoch_ns()) {
@@ -540,14 +546,14 @@ impl Trust {
     }
 }
 
-/// Whether the signatures that a peer reports in `claim` have a higher source, target or slot than `validator.ledger`. That is what the
-/// ledger held before it was updated with the peers' reports.
+/// Whether a peer's `claim` shows that the ledger lacked a signature of this validator. Compares the claimed source, target and slot with
+/// `validator.ledger`, the ledger's state before the peers' claims were applied.
 fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
     let Some(claimed) = claim.get(&validator.key) else { return false };
     claimed.exceeds(validator.ledger)
 }
 
-/// Returns the highest epoch and slot that any process of this node can have signed up to the local time `until`.
+/// Returns an upper bound on the epoch and slot of anything that this node's processes signed before `until`, a time on the local clock.
 fn highest_signable_by(until: Time, window: &Window) -> PreviousSignatures {
     // The local clock can lag the peers' clocks by up to the tolerance, so add that much.
     let own_lag_ns = clocks::tolerance_ns(window);

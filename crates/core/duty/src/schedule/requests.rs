@@ -44,8 +44,8 @@ impl Schedule {
         wanted
     }
 
-    /// Records that a validator client has signed for a proposal in this slot. The beacon node has evidently computed the proposers
-    /// already, so if they are still unknown here, there is no reason to delay requesting them.
+    /// Records that a validator client has signed a message for a block proposal in `slot`. This shows that the beacon node has already
+    /// computed the epoch's proposers. If this schedule still lacks them, they are requested without delay.
     pub(crate) fn note_clients_proposal(&mut self, window: &Window, slot: Slot) {
         if !self.knows(window, Duty::new(slot, DutyKind::Proposer)) {
             self.demanded = Some(window.spec().epoch_of(slot));
@@ -53,8 +53,10 @@ impl Schedule {
         }
     }
 
-    /// Returns when in this slot to request the next epoch's duties, if at all. A beacon node may take seconds to compute them and build no
-    /// block meanwhile, so the request avoids the cluster's proposals as far as the remaining time allows.
+    /// Returns when in this slot to request the next epoch's duties, if at all.
+    ///
+    /// Computing the duties can keep a beacon node from building a block for seconds. So the request is timed to avoid the cluster's
+    /// proposals, unless the next epoch is too close.
     pub(super) fn next_epochs_request(&self, window: &Window, slot: Slot) -> Option<Time> {
         let next = Epoch(window.spec().epoch_of(slot).0 + 1);
         let is_missing = self

@@ -93,7 +93,8 @@ impl Resolved {
         self.unknown.retain(|kind| previous.unknown.contains(kind));
     }
 
-    /// Whether this node's duties for `slot` came from a lagging beacon node, even if they have been refetched since.
+    /// Whether the duties that this node used in `slot` came from a lagging beacon node. Refetching the duties after that slot does not
+    /// change the result.
     pub(super) fn lags_in(&self, slot: Slot) -> bool {
         self.lagging_since.is_some_and(|since| since <= slot)
             || self.lagged.range(..=slot).any(|(_, until)| slot <= *until)

@@ -25,8 +25,10 @@ struct Retry {
 }
 
 impl Retries {
-    /// Schedules a retry of the request for the duties of `epoch`. The delay equals the time that requests have been failing in the current
-    /// epoch, so a beacon node that keeps failing soon gets only the regular request each slot.
+    /// Schedules a retry of the request for the duties of `epoch`.
+    ///
+    /// The backoff grows: each delay is as long as the requests have been failing in the current epoch. Once the delay exceeds a slot, the
+    /// beacon node gets only the regular request that is made every slot.
     ///
     /// From Gloas on, an epoch's proposers are needed before the epoch starts. So the delay for a future epoch is shortened to fit the time
     /// left until then.
@@ -63,7 +65,7 @@ impl Retries {
         }
     }
 
-    /// Drops the epochs before `present`, and returns the epochs whose retry is due.
+    /// Returns the epochs whose duties are due to be requested again. Also drops the retries for epochs before `present`.
     pub(super) fn due(&mut self, present: Epoch, now: Time) -> Vec<Epoch> {
         self.0.retain(|epoch, _| *epoch >= present);
         let due = self.0.iter().filter(|(_, retry)| retry.at.is_some_and(|at| at <= now));

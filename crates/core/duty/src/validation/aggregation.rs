@@ -25,8 +25,8 @@ pub(crate) struct AggregatorView<'a> {
     pub(crate) selected: &'a BTreeMap<Assignment, bool>,
     /// The aggregates that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Attestation>>,
-    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then have
-    /// smaller aggregates, and may leave out validators.
+    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The leader may then propose
+    /// aggregates with fewer participants, and may leave out validators.
     pub(crate) is_late: bool,
 }
 
@@ -214,12 +214,14 @@ pub(super) fn intrinsic_contributions(
     Ok(())
 }
 
-/// Validates well-formed aggregates or contributions by their number of participants. `is_thin` is whether the proposed value has fewer
-/// than half the participants of the local value, or `None` if there is no local value yet.
+/// Validates well-formed aggregates or contributions by their number of participants. `is_thin` is whether the leader's have fewer than
+/// half the participants of those from the local beacon node, or `None` if the beacon node has returned none yet.
 ///
-/// A node that knows of no aggregator accepts the value: it has no aggregate to request from its beacon node for comparison, and its peers
-/// need its vote now. This can happen just after startup, because validator clients request selection proofs once an epoch, and Charon does
-/// not resend its partial proofs.
+/// If this node knows of no selected aggregator, it accepts the leader's value. It cannot fetch an aggregate to compare, and its peers need
+/// its vote now.
+///
+/// That can happen just after startup, when the node still lacks the selection proofs. Validator clients request them only once an epoch,
+/// and Charon does not resend its partial proofs.
 fn compare(is_thin: Option<bool>, selected: &BTreeMap<Assignment, bool>, is_late: bool) -> Validity {
     match is_thin {
         _ if is_late => Validity::Accept,

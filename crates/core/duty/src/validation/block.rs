@@ -29,8 +29,8 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) fee_recipients: &'a [Address],
     /// Whether the cluster accepts blocks from builders.
     pub(crate) takes_builders: bool,
-    /// The value of the block's builder bid in Gwei, if it has one. Includes a promised payment to the extent that the cluster trusts the
-    /// builder.
+    /// The value of the block's builder bid in Gwei, if it has one. A payment that the builder has only promised counts too, up to the
+    /// `trusted_gwei` that the cluster has configured for that builder.
     pub(crate) bid_gwei: Option<u64>,
     /// The minimum acceptable bid, in Gwei.
     pub(crate) min_bid_gwei: u64,
@@ -40,14 +40,14 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) has_own_block_failed: bool,
     /// The payload that the block's parent committed to, if a local beacon node has reported it (Gloas).
     pub(crate) parents_payload: Option<HeadPayload>,
-    /// Whether an honest peer has accepted the block, or an honest leader's round has already failed. If so, this node tolerates a proposal
-    /// that skips a block or pays too little. It assumes an honest difference between beacon nodes, and prefers this block to missing the
-    /// proposal.
+    /// Whether f + 1 nodes support the block, or the relaxed validation rules apply. Either way, an honest node probably sees the chain
+    /// differently. This node then tolerates a block that skips another block or pays too little, rather than miss the proposal.
     pub(crate) is_lenient: bool,
-    /// Whether enough time and rounds have passed without a decision that the relaxed validation rules apply. The payload that the block
-    /// builds on is then no longer checked.
+    /// Whether consensus has gone undecided for so long, in both time and rounds, that validation is relaxed. This node then does not check
+    /// which payload the block builds on.
     pub(crate) is_late: bool,
-    /// Whether an honest node other than the leader has accepted the block.
+    /// Whether f + 1 nodes support the block, so that a dishonest leader must have an honest supporter. Always false if f = 0, where the
+    /// leader's own vote would be enough.
     pub(crate) is_seconded: bool,
     /// Whether this is the first round.
     pub(crate) is_first_round: bool,
@@ -133,10 +133,12 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
 }
 
-/// Whether this node validates the block's payment itself, instead of following the peers that have accepted the block.
+/// Whether this node validates the block's payment itself, instead of following the peers that have accepted the block. Always true unless
+/// `view.is_lenient` is set.
 ///
-/// Proposing a low bid is the only way for a dishonest leader to profit. One honest node without a good block of its own would accept that
-/// bid, and the other nodes would then follow it. So in the first round, each node that can validate the bid decides for itself.
+/// With `view.is_lenient`, true only for a builder's bid in the first round, and only if this node can evaluate the bid or
+/// `view.is_seconded` is unset. A low bid is the only way for a dishonest leader to profit. One honest node without a good block of its own
+/// would accept that bid, and the others must not just follow that node.
 fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;
@@ -148,8 +150,8 @@ fn is_payment_validated(view: &ProposerView<'_>) -> bool {
 
 /// Rejects a block that drops its parent's payload although the local block keeps that payload (Gloas).
 ///
-/// Fork choice keeps a payload that arrived in time, and orphans a block that drops it. An honest leader builds such a block if its beacon
-/// node is missing the payload. Several beacon nodes may be missing it, so a node that has the payload does not defer to its peers' votes.
+/// Fork choice keeps a payload that arrived in time, and orphans a block that drops it. Peers' votes for the block do not override this
+/// check. Several honest nodes, including the leader, may all be missing the payload.
 fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if view.fork < Fork::Gloas || view.is_late {
         return Validity::Accept;
@@ -198,12 +200,13 @@ fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>
     }
 }
 
-/// Whether the proposed block skips too many blocks of the local chain. Skipping one late block is fine: beacon nodes do that deliberately.
+/// Whether the proposed block skips too many blocks of the local chain:
 ///
-/// Skipping one timely block is normally rejected. That block has its slot's attestations, so the chain would keep it and orphan the
-/// cluster's block. It is allowed if `view.is_lenient` is set, because honest nodes can disagree on timeliness.
-///
-/// Skipping two blocks is rejected even then. Such a block would be orphaned anyway, and would only put its beacon node on a fork.
+/// - Skipping one late block is fine. Beacon nodes do that deliberately.
+/// - Skipping one timely block is rejected, because the skipped block has its slot's attestations, so the proposed block would be orphaned.
+///   `view.is_lenient` lifts this rule, because honest nodes can disagree on timeliness.
+/// - Skipping two blocks is rejected even with `view.is_lenient`. The proposed block would be orphaned, and would only put the publishing
+///   beacon node on a fork.
 fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     let is_own_parent =
         matches!(view.alternative, Alternative::Built(own) if own.parent == proposal.parent_root());

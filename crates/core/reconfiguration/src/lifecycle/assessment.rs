@@ -1,5 +1,8 @@
-//! Uses the peers' cluster locks to decide whether restored key shares are still valid (docs/protocol/rollback-check.md), when old key
-//! shares may be deleted, and when a peer's different lock is a problem (both in docs/protocol/changes.md).
+//! Draws three conclusions from the peers' cluster locks:
+//!
+//! - Whether restored key shares are still valid (docs/protocol/rollback-check.md).
+//! - When old key shares may be deleted (docs/protocol/changes.md).
+//! - When a peer's different lock is a problem (docs/protocol/changes.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,8 +31,8 @@ pub enum PeerLock {
     Other,
     /// The peer is behind. Its lock still has key shares that this node no longer uses.
     OldShares,
-    /// The peer's lock lists a set of key shares that is in neither this node's current lock nor an earlier one. That set may have replaced
-    /// this node's shares.
+    /// The peer's lock has a set of key shares that appears in none of this node's locks, current or past. That set may have replaced this
+    /// node's shares.
     OtherShares,
 }
 
@@ -38,7 +41,7 @@ pub enum PeerLock {
 pub(super) struct Comparison {
     /// How the peer's cluster lock relates to this node's.
     pub(super) lock: PeerLock,
-    /// For how many slots the peer's lock has differed from this node's.
+    /// For how many slots the compared peer has been running a different cluster lock from this node.
     pub(super) differing_slots: u64,
     /// Whether the peer's lock is the lock to which this node will switch.
     pub(super) is_our_next_lock: bool,
@@ -47,8 +50,8 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Whether this node and the peer have used different cluster locks for longer than restarts can explain. If so, one of the two nodes
-    /// has missed a change. That node is missing the new key shares and receives no suggestions.
+    /// Whether this node and the peer have used different cluster locks for longer than restarts can explain. If so, one of the two has
+    /// missed a cluster change. The outdated node lacks the new key shares, and is not told of further suggested changes.
     pub(super) fn is_overdue(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
@@ -69,15 +72,15 @@ impl Comparison {
     }
 }
 
-/// Whether the cluster still uses the key shares of a restored node. Nodes with newer shares might be offline, so the doppelganger check
-/// alone cannot determine this.
+/// Whether the cluster still uses the key shares that this node restored from a backup. The doppelganger check alone cannot tell: it would
+/// see no activity if the shares were replaced but the nodes with the new shares are offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoredShares {
-    /// The cluster still uses these key shares, as confirmed by this node's operator or by all peers. A peer confirms it by running the
-    /// same lock without having stored an expiry epoch for its shares, which a resharing would have set.
+    /// The cluster still uses these key shares, as confirmed by this node's operator or by all peers. A peer confirms by running the same
+    /// lock with shares that have no expiry epoch. Resharing sets such an epoch.
     ///
-    /// Only in this state can the doppelganger check rely on an epoch without attestations. In any other state, nodes with newer shares
-    /// might exist and just be offline.
+    /// Only in this state may the doppelganger check end because an epoch passed without attestations. In any other state, nodes with newer
+    /// shares might just be offline.
     Confirmed,
     /// These peers have not confirmed that our shares are current. Empty in a one-operator cluster, where the user confirms by hand.
     Unconfirmed(Vec<PeerIndex>),
@@ -87,14 +90,15 @@ pub enum RestoredShares {
 
 impl RestoredShares {
     /// Decides whether the cluster still uses the key shares that were restored from a backup. `peers` holds the lock that each peer runs.
-    /// `confirmed_at` is when this node's operator confirmed the shares. Times are Unix seconds.
+    /// `confirmed_at` is when this node's operator confirmed the shares by hand. Times are Unix seconds.
     ///
-    /// The shares count as replaced if more than f peers announce key shares that this node has never had. Here, f is the number of faulty
-    /// nodes that the cluster tolerates. Otherwise, the shares count as current if the operator has recently confirmed them, or if all
-    /// peers run this node's lock. A threshold of peers is not enough, because a group of outdated nodes could be cut off from the rest.
+    /// - `Replaced`: more than f peers run key shares that this node has never had, where f is the number of faulty nodes tolerated.
+    /// - `Confirmed`: otherwise, if the operator's confirmation is recent, or if all peers run this node's lock and none is in
+    ///   `peers_with_last_epoch`.
+    /// - `Unconfirmed`: all other cases.
     ///
-    /// The peers in `peers_with_last_epoch` have key shares that expire, so newer shares might exist. Such a peer never confirms the
-    /// restored shares.
+    /// `peers_with_last_epoch` lists the peers whose key shares expire, which suggests that newer shares exist. All peers are needed, not
+    /// just a threshold, because a group of outdated nodes could be cut off from the rest.
     pub(super) fn assess(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,
@@ -137,8 +141,8 @@ pub(super) struct Holder {
     pub(super) has_attested: Option<bool>,
 }
 
-/// A requirement that an operator has not been seen to meet since the key shares were replaced. This node keeps its old key shares until
-/// the requirements are met.
+/// What an operator has yet to show after a resharing: the current lock, a backup, or the ability to sign. This node keeps its old key
+/// shares until these requirements are met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
     /// The operator's node has not shown that it runs the current lock.

@@ -1,4 +1,8 @@
-//! Decides which spare copies of secrets the node creates and deletes: share bundles, the recovery secret, and old key shares.
+//! Decides when the node creates and deletes spare copies of secrets:
+//!
+//! - Share bundles, the encrypted copies of its key shares that its peers store.
+//! - The recovery secret from a restored backup, which decrypts share bundles.
+//! - Old key shares.
 
 use eth::{Epoch, Root};
 use qbft::PeerIndex;
@@ -64,7 +68,8 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the recovery secret once the restore is complete and at least `threshold` nodes use the current lock.
+    /// Deletes the recovery secret, which came from a backup and decrypts the copies of this node's key shares that peers store. Waits
+    /// until the restore from that backup is complete, and at least `threshold` nodes use the current lock.
     pub(super) fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;

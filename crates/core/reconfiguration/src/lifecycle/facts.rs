@@ -33,7 +33,7 @@ pub struct Facts<'a> {
     pub leaves_after: Option<Epoch>,
 }
 
-/// The node's current or next cluster lock, reduced to what the lifecycle needs.
+/// The parts of the node's current or next cluster lock that `Lifecycle::step` needs to plan restarts and the switch to a new lock.
 #[derive(Clone, Debug)]
 pub struct OwnLock {
     /// The lock's hash, the hash of its key shares, and the public keys of its nodes.
@@ -49,7 +49,7 @@ pub struct OwnLock {
 pub struct Next {
     /// The lock to switch to.
     pub lock: OwnLock,
-    /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
+    /// The last epoch in which the current key shares may sign before those of `lock` take over. `None` if `lock` only adds validators.
     pub last_epoch: Option<Epoch>,
     /// Whether the lock has passed the same verification that a node runs when it starts.
     pub is_verified: bool,
@@ -67,7 +67,7 @@ pub struct StoredBrake {
     pub acknowledged: BTreeSet<ValidatorIndex>,
 }
 
-/// What the node lifecycle needs to know about the node's data directory.
+/// A snapshot of the node's data directory, from which `Lifecycle::step` decides on actions such as switching to a new cluster lock.
 #[derive(Clone, Debug)]
 pub struct Disk {
     /// The node state, derived from the marker files.
@@ -84,21 +84,23 @@ pub struct Disk {
     pub has_backup: bool,
     /// For each set of old key shares, the last epoch in which it could sign, if that epoch is known.
     pub old_shares: Vec<Option<Epoch>>,
-    /// The public recovery keys of the node's backups, to which its share bundles are encrypted.
+    /// The public recovery keys of the node's backups. The copies of its key shares that peers store (share bundles) are encrypted to these
+    /// keys.
     pub recovery_keys: RecoveryKeys,
-    /// Whether the node was restored from a backup and has that backup's recovery secret.
+    /// Whether the node was restored from a backup and has that backup's recovery secret, which decrypts the copies of its key shares that
+    /// peers store.
     pub has_secret: bool,
     /// Whether the node has to restart to enter or leave its sandbox (confinement).
     pub needs_restart: bool,
-    /// The labels of the stored share bundles, both this node's and its peers'.
+    /// The headers of the stored share bundles, which are encrypted copies of this node's or a peer's key shares.
     pub share_bundles: Vec<Label>,
     /// Whether a peer stores a share bundle for this node, which is an encrypted copy of this node's new key shares. A node restored from a
     /// backup no longer has the bundle on its own disk, and knows of it only from that peer.
     pub has_bundle_at_peer: bool,
     /// The pending exits that are signed with the current key shares, but not yet with the next lock's shares. The node signs these exits
-    /// again, unless the next lock lowers the threshold.
+    /// again, unless the next lock has a lower threshold, which would let fewer operators complete them.
     pub uncarried_exits: BTreeSet<Exit>,
-    /// The brake's files, or `None` if one of them cannot be read.
+    /// The stored state of the brake, which halts signing after a slashing. `None` if one of its files cannot be read.
     pub brake: Option<StoredBrake>,
 }
 
@@ -114,10 +116,11 @@ pub struct Operator {
     pub second_shares: Option<SharesTag>,
     /// The hash of the lock that this operator's node runs. `None` until that node has reported its lock.
     pub lock: Option<Root>,
-    /// The hash of the node's next lock, or zero if it has none. `None` if the node's release does not report this.
+    /// The hash of the cluster lock that this operator's node is about to switch to, or zero if there is none. `None` if the node's release
+    /// does not report this.
     pub next_lock: Option<Root>,
-    /// Whether the operator's node reports that its key shares stop signing after a certain epoch. That node knows the epoch from its
-    /// ledger, or from a change of the cluster.
+    /// Whether the operator's node reports that its key shares expire after a certain epoch. That node has either stored the epoch in its
+    /// slashing ledger, or learned it from a cluster change that replaces the shares.
     pub has_promised: bool,
     /// Whether the node has a backup with all its key shares.
     pub has_backup: bool,

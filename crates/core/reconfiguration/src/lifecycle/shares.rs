@@ -12,18 +12,18 @@ use crate::replacement::ReplacementProofs;
 
 /// Warn the operator of an unfinished ceremony this many epochs before the old key shares expire.
 ///
-/// A ceremony gives the old shares [`dkg::NOTICE_EPOCHS`] more epochs. So the warning comes about two epochs into the ceremony. A normal
-/// ceremony takes only seconds.
+/// The old shares expire [`dkg::NOTICE_EPOCHS`] epochs after a ceremony sets their expiry. So the warning comes when the ceremony has run
+/// for about two epochs. A normal ceremony takes only seconds.
 const WARNING_EPOCHS: u64 = dkg::NOTICE_EPOCHS - 2;
 
 /// The state of a node's key shares. The epoch in a variant is the last epoch in which the shares may sign.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SharesState {
-    /// The shares have no known last epoch.
+    /// The shares are valid, and are not known to expire.
     #[default]
     Current,
-    /// This node is in a ceremony, and its ledger has promised to sign nothing after this epoch. No operator is known to have finished the
-    /// ceremony yet.
+    /// This node is in a key ceremony that replaces its shares, and its slashing ledger will refuse to sign after this epoch. No operator
+    /// is known to have finished the ceremony yet.
     Promised(Epoch),
     /// This node is still in a ceremony that other operators have finished. The node does not have the new cluster lock yet. Its current
     /// key shares expire after the given epoch.
@@ -37,8 +37,8 @@ pub enum SharesState {
     Removed(Epoch),
     /// The cluster has created new key shares that this node does not have.
     Behind(Epoch),
-    /// More than f peers announce key shares that this node has never had. The field lists these peers. Nothing proves yet that this node's
-    /// shares were replaced.
+    /// The listed peers run a cluster lock with key shares that this node has never had. They are more than f, the number of faulty nodes
+    /// tolerated. But there is no proof yet that this node's shares were replaced.
     Contradicted(Vec<PeerIndex>),
 }
 
@@ -50,31 +50,32 @@ pub enum Fix {
     SettleCeremony,
     /// Copy the new lock from another operator.
     CopyLock,
-    /// The key shares are set to expire, but no ceremony is running. The operator must do one of these:
+    /// The slashing ledger has an expiry epoch for the key shares, but no key ceremony is running to replace them. The operator must do one
+    /// of these:
     ///
-    /// - If `phalanx edit` has created a new lock, start a second node with that lock.
+    /// - If `phalanx edit` has created a new cluster lock with new shares, start a second node with that lock.
     /// - If no new lock exists, cancel the expiry in the ledger, so that the current shares keep signing.
     RunNewNode,
-    /// Restore a backup, so that the node fetches its new shares from a share bundle. Without a backup, the cluster has to replace the
-    /// operator.
+    /// Restore a backup, so that the node can fetch and decrypt the copy of its new key shares that its peers store. Without a backup, the
+    /// cluster has to replace the operator.
     Restore,
     /// Contact the other operators to find out whose key shares are newer. Each operator with the older shares must stop their node and
     /// restore a backup.
     ContactOperators,
 }
 
-/// The inputs of [`SharesState::assess`].
+/// The facts from which [`SharesState::assess`] decides whether the node's key shares are current, expiring or replaced.
 #[derive(Clone, Copy, Debug)]
 pub struct SharesFacts<'a> {
     /// The progress of a cluster change on this node.
     pub phase: Phase,
-    /// The epoch after which the ledger refuses to sign, if the ledger has stored such a limit.
+    /// The key shares' expiry epoch, if the slashing ledger has stored one. The ledger refuses to sign after this epoch.
     pub promised: Option<Epoch>,
-    /// The epoch after which the node's next key shares take over, if the node has such shares.
+    /// If the node has new key shares that are not in use yet: the last epoch of the current shares, after which the new ones sign.
     pub handover: Option<Epoch>,
-    /// The last epoch of this operator's key shares, if a completed suggestion has removed this operator from the cluster.
+    /// If a completed cluster change has removed this operator: the last epoch in which the operator's key shares may sign.
     pub leaves_after: Option<Epoch>,
-    /// The proofs that locks of this node were replaced.
+    /// The operators' signed reports that this node's current or earlier cluster locks were replaced by newer ones.
     pub proofs: &'a ReplacementProofs,
     /// The lock of every other operator.
     pub peers: &'a BTreeMap<PeerIndex, PeerLock>,
@@ -113,11 +114,11 @@ impl SharesState {
         SharesState::by_peers(facts.peers)
     }
 
-    /// Decides whether the peers contradict this node's key shares. They do if more than f peers announce the hash of unknown shares. Here,
-    /// f is the number of faulty nodes that the cluster tolerates.
+    /// Returns `Contradicted` if more than f peers run a cluster lock with key shares that this node has never had, and `Current`
+    /// otherwise. Here, f is the number of faulty nodes that the cluster tolerates.
     ///
-    /// Do not call this if the node knows the last epoch of its shares. The node must keep signing through that epoch, even if its peers
-    /// already announce the new shares.
+    /// Do not call this if the node knows its shares' expiry epoch. The node must keep signing through that epoch, even if its peers
+    /// already report the new shares.
     fn by_peers(peers: &BTreeMap<PeerIndex, PeerLock>) -> SharesState {
         let with_other_shares = peers.iter().filter(|(_, lock)| **lock == PeerLock::OtherShares);
         let contradicting: Vec<PeerIndex> = with_other_shares.map(|(peer, _)| *peer).collect();

@@ -23,30 +23,31 @@ pub struct Step {
     pub findings: Findings,
 }
 
-/// An action that the lifecycle requires the node to execute.
+/// An action that `Lifecycle::step` returns for the node to execute, such as restarting or deleting old key shares.
 ///
-/// Most actions are returned again by every step, until the facts show that the action has succeeded. So a failed action is retried. Some
-/// variants are documented as "not retried". These are returned only once for each occasion.
+/// Most actions are returned by every call until the `Facts` show that they have succeeded, so a failed action is retried. Variants
+/// documented as "not retried" are returned only once each time their cause arises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// An action that touches key shares, the recovery secret or the slashing ledger.
     Keys(KeyAction),
-    /// Notify the engine whether more than f peers announce unknown key shares. While they do (`true`), the engine signs no attestations or
-    /// blocks. This action is sent when the value changes, and is not retried.
+    /// Tell the engine whether more than f peers run a cluster lock with key shares that this node has never had. While they do (`true`),
+    /// the engine signs no attestations or blocks. This action is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
-    /// Tell the duty engine which peers might know that the key shares were replaced. After a restore from backup, the engine treats peers'
-    /// attestations as proof that this node's shares are still valid, and must ignore these peers. This action is sent whenever the set of
-    /// peers changes. It is not retried.
+    /// Tell the duty engine which peers to ignore in the doppelganger check after a restore from backup. Peers' attestations normally prove
+    /// that the restored key shares are still valid, but these peers might already be signing with newer shares. This action is sent
+    /// whenever the set changes, and is not retried.
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next cluster lock. Use the same checks as at startup.
     VerifyNext,
-    /// Before a planned restart, query whether the peers can sign. This action is sent once for each attempt, and is not retried.
+    /// Before a planned restart, query whether the peers can sign. This action is sent once for each slot in which the restart is
+    /// scheduled, and is not retried.
     QueryPeers,
     /// Restart the node with the same lock.
     Restart,
     /// Delete the share bundles that are not [kept](crate::share_bundle::Label::is_kept).
     SweepBundles,
-    /// Add these slashed validators to the brake's file.
+    /// Add these slashed validators to the stored state of the brake, which halts signing after a slashing.
     StoreBrake(BTreeSet<ValidatorIndex>),
     /// Give the engine the stored lists of slashed validators and of acknowledged slashings. The engine halts signing until the operator
     /// has acknowledged every slashing. This action is sent when a list changes, and is not retried.
@@ -56,7 +57,8 @@ pub enum Action {
 /// The actions that touch key shares, a secret or the slashing ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// Make the ledger refuse all blocks and attestations after this epoch. Sent once for each new value, and not retried.
+    /// Make the ledger refuse all blocks and attestations after this epoch. Sent once when the node learns of a new expiry epoch, and not
+    /// retried.
     Expire(Epoch),
     /// Sign these pending exits with the next lock's shares.
     CarryExits(BTreeSet<Exit>),
@@ -64,21 +66,21 @@ pub enum KeyAction {
     Seal(Root, Vec<String>),
     /// Delete the old key shares.
     DeleteOldShares,
-    /// Delete the restored backup's recovery secret. Otherwise anyone who steals the disk could decrypt the share bundles of future key
-    /// shares.
+    /// Delete the recovery secret that came from the restored backup. It decrypts the copies of this node's key shares that peers store. So
+    /// anyone who stole the disk could otherwise obtain future key shares too.
     ForgetSecret,
-    /// Restart the node with the next lock.
+    /// Restart the node with the new cluster lock that a change has produced.
     Switch,
     /// Archive the key shares, and stop the node permanently.
     Leave,
 }
 
-/// What a lifecycle step has determined about the node's locks and key shares, for display to the operator.
+/// The status of the node's cluster locks and key shares, as determined by `Lifecycle::step` for display to the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
     /// The state of the node's key shares.
     pub shares: SharesState,
-    /// For each peer, how its cluster lock relates to this node's.
+    /// For each peer, whether it runs the same cluster lock as this node, and if not, whether its key shares differ too.
     pub locks: BTreeMap<PeerIndex, PeerLock>,
     /// The peers whose lock has differed from ours for longer than a normal switch takes.
     pub other_locks: BTreeSet<PeerIndex>,
@@ -92,8 +94,8 @@ pub struct Findings {
     pub retention: Option<Retention>,
     /// What this node is waiting to do, if anything: switch to the next lock, restart, or leave the cluster.
     pub waiting: Option<Waiting>,
-    /// Whether the switch to the new lock drops the pending exits. That happens if the new threshold is lower. If the node signed these
-    /// exits again with its new shares, a smaller group of operators could complete them.
+    /// Whether the pending exits are dropped at the switch to the new lock, because that lock has a lower threshold. Re-signing them with
+    /// the new shares would let fewer operators complete them.
     pub loses_exits: bool,
 }
 
@@ -104,7 +106,7 @@ pub enum Waiting {
     Handover(Epoch),
     /// The nodes take turns to restart with a lock that adds validators. This node's turn is in this slot.
     Turn(Slot),
-    /// The node restarts in this slot, to enter or leave its sandbox.
+    /// The node restarts in this slot, to leave its sandbox for a ceremony or a recovery, or to re-enter the sandbox afterwards.
     Restart(Slot),
     /// The operator leaves the cluster after this epoch.
     Leaving(Epoch),

@@ -11,12 +11,12 @@ use eth::Epoch;
 pub struct Plan {
     /// Whether an earlier attempt got as far as [`Operation::MarkSwitching`].
     pub has_begun: bool,
-    /// Whether the next lock was recovered from a backup or a share bundle.
+    /// Whether the lock to switch to was recovered from a backup, or from an encrypted copy stored by a peer.
     pub is_recovered: bool,
     /// The last epoch of the old shares; `None` if the next lock only adds validators.
     pub last_epoch: Option<Epoch>,
-    /// Whether the operators' signed reports prove that the current key shares were replaced by a different change from the one that
-    /// produced the next lock.
+    /// Whether the operators' signed reports prove that the current key shares were replaced. A next lock that only adds validators relies
+    /// on those shares, so it is then obsolete.
     pub have_shares_ended: bool,
     /// Whether the new key shares take over the pending exits (see [`carries_exits`](super::carries_exits)).
     pub carries_exits: bool,
@@ -29,23 +29,24 @@ pub enum Operation {
     ArchiveNextLock,
     /// Decide which pending exits survive the switch to the next lock.
     ///
-    /// Before the switch, the node re-signs each pending exit with its new key shares. Keep a re-signed exit only if this change carries
-    /// exits over (`are_carried`), and the same exit signed with the old shares is still pending.
+    /// The node has already re-signed each pending exit with its new key shares. If `are_carried` is false, drop all re-signed exits.
+    /// Otherwise keep those whose original is still pending.
     SelectExits {
         /// Whether pending exits are carried over to the new key shares. False if the change lowers the threshold, because fewer operators
         /// would then be enough to complete those exits.
         are_carried: bool,
     },
-    /// Record on disk that the switch must be finished before the node runs.
+    /// Record on disk that the node has begun to switch to the next cluster lock. After a crash, it must finish the switch before it runs.
     MarkSwitching,
     /// Copy the old lock to the archive of previous locks.
     ArchiveLock,
-    /// Mark the node as restored.
+    /// Mark the node as restored from a backup. Another machine may have signed with the recovered key shares, so the slashing ledger may
+    /// be incomplete.
     MarkRestored,
     /// Record the old lock as replaced in `lock-ends.json`. That file lists the node's locks, with the operators' reports of each
     /// replacement.
     StoreReplacementProofs {
-        /// Whether the node adds its own signed report to the file. The report says that the lock was replaced.
+        /// Whether the node adds its own signed report to `lock-ends.json`, stating that the old cluster lock was replaced.
         add_own_report: bool,
     },
     /// Move the new keystores into the node's keystore directory.
@@ -58,13 +59,17 @@ pub enum Operation {
     ReplaceSignatures,
     /// Record on disk that the new shares take over after this epoch.
     NoteBegin(Epoch),
-    /// Mark the new key shares as not yet used by any process. The field is the last epoch of the old shares.
+    /// Record on disk that no process has signed with the new key shares yet, so that the next start can skip the rollback check. The new
+    /// shares sign after the given epoch.
     NoteUnused(Epoch),
     /// Put the next lock's signing history file in place. The node imports that file into its ledger at the next start, and creates the
     /// ledger if necessary.
     DeclareHistory,
-    /// Migrate the node's files about its peers to the next lock. The record of each peer's highest signatures is stored under the peer's
-    /// operator index in that lock. The new peer addresses replace the old ones. The old lock's suggestions are deleted.
+    /// Migrate the node's files about its peers to the next lock:
+    ///
+    /// - Renumber the record of what each peer has signed, using the next lock's operator indices.
+    /// - Replace the peers' addresses with the new ones.
+    /// - Delete the cluster changes that were suggested under the old lock.
     CarryOverFiles,
     /// Replace the current cluster lock with the next one.
     ReplaceLock,

@@ -26,8 +26,8 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestations to export. Normally the first record stands for the floor, the source and target epochs below which the
-/// validator signs nothing new. The records above the floor follow.
+/// Returns the attestations to export. Normally these are one record with the epochs of the validator's floor, followed by the records
+/// above that floor. The floor is the validator's lower bound for signing, and the first record passes it on to the importing client.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];
@@ -51,7 +51,7 @@ fn exported_attestations(history: &History) -> Vec<Record> {
     exported
 }
 
-/// Returns the blocks to export: a record at the floor, then the records above the floor.
+/// Returns the blocks to export: one record at the validator's floor, its lower bound for signing, followed by the records for later slots.
 fn exported_blocks(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().block else { return vec![] };
     let at_floor = exported_record(history, Signable::Block { slot: floor });

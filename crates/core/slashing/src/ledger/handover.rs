@@ -58,7 +58,7 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Durably stores the handover, in place of any earlier one.
+    /// Durably stores the last epoch in which the key shares may sign, in place of any earlier one.
     fn store_handover(&mut self, handover: Handover) -> Result<(), Error> {
         self.write(&Batch { handover: Some(HandoverChange::Promised(handover)), ..Batch::default() })?;
         self.handover = Some(handover);

@@ -9,7 +9,8 @@ use crate::charon::{any, shortened};
 use crate::fields::{Field, Fields, put_bytes};
 use crate::reject::Reject;
 
-/// The protobuf field number of the announcement in an endorsement request. `IN_MESSAGE` is its number in the final broadcast.
+/// The protobuf field number of the message to be broadcast, inside the request that asks peers to sign (endorse) it. The final broadcast
+/// carries the same message in field `IN_MESSAGE`.
 const IN_REQUEST: u32 = 3;
 const IN_MESSAGE: u32 = 2;
 /// The maximum number of endorsement signatures that are read. No ceremony has this many operators.

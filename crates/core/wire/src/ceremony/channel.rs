@@ -10,11 +10,12 @@ use zeroize::Zeroize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Channel {
-    /// A peer requests this node's endorsement of its announcement.
+    /// A peer asks this node to sign (endorse) a message that the peer wants to broadcast. The signatures ensure that all peers receive the
+    /// same content.
     Endorse = 1,
-    /// A peer's endorsement of this node's announcement.
+    /// A peer's signature on a message that this node wants to broadcast, in response to `Endorse`.
     Endorsement = 2,
-    /// A peer's announcement with the endorsements of all operators.
+    /// A peer's broadcast message, with all operators' signatures on it, which show that everyone received the same content.
     Announcement = 3,
     /// A dealer's secret shares for this node.
     Shares = 4,
@@ -49,7 +50,7 @@ impl Channel {
         self as u8
     }
 
-    /// Returns the channel with this journal number, or `None` if there is none.
+    /// Returns the channel with this discriminant, as stored in a ceremony's journal. Returns `None` for an unknown number.
     pub fn from_number(number: u8) -> Option<Channel> {
         Channel::ALL.into_iter().find(|channel| channel.number() == number)
     }
@@ -65,7 +66,7 @@ pub struct IncomingMessage {
     pub channel: Channel,
     /// The encoded message.
     pub bytes: Vec<u8>,
-    /// Identifies the request, if the peer is waiting for a response. Invalid after a restart.
+    /// Identifies the request, if the peer is waiting for a response. The ID is invalid after this node restarts.
     pub request_id: Option<RequestId>,
 }
 

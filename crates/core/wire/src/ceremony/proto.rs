@@ -102,12 +102,14 @@ pub(super) struct NodeSignature {
 pub(super) struct SignedUpTo {
     #[prost(uint64, tag = "1")]
     pub(super) epoch: u64,
-    /// The first validator's session id. It covers the operators' ephemeral keys, and so binds the message to this ceremony.
+    /// The session ID of the key generation for the first validator. It is derived from the operators' ephemeral keys, and so binds the
+    /// message to this ceremony.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) session: Vec<u8>,
 }
 
-/// A dealer's shares for one validator. Operators and members are numbered from 0 here.
+/// A dealer's secret shares for one validator, one for each member (an operator of the resulting cluster). Dealers and members are numbered
+/// from 0 here.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct PedersenDeals {
     #[prost(uint32, tag = "1")]

@@ -1,5 +1,7 @@
-//! Encodes and decodes the partial signatures that operators make with their new shares during a ceremony (docs/protocol/wire.md 6.6). A
-//! signature set's slot field identifies what was signed.
+//! Encodes and decodes the partial signatures that operators make with their new shares during a ceremony (docs/protocol/wire.md 6.6).
+//!
+//! The encoding is the one used for duties, but its slot field holds no real slot. It is a tag for what was signed: the lock hash, the
+//! registrations or the deposits.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +21,8 @@ use crate::reject::Reject;
 
 const LOCK_HASH: u64 = 101;
 const REGISTRATIONS: u64 = 102;
-/// The slot value that marks signatures for the smallest deposit amount. Each further amount uses the next slot value.
+/// The tag, sent in the message's slot field, for signatures of deposits with the smallest amount. Each further amount uses the next
+/// number.
 const DEPOSITS: u64 = 200;
 
 fn slot(object: SignedObject) -> u64 {

@@ -32,8 +32,8 @@ pub fn sign(key: &NodeKey, me: PeerIndex, duty: Duty, draft: Draft) -> Message {
     draft.signed(me, message.encode_to_vec().into())
 }
 
-/// Whether a peer that supports only Charon's encoding would accept the message. It must include every value that it refers to, and no
-/// value may be a blinded block whose payload is held by one of the nodes.
+/// Whether a peer that supports only Charon's encoding would accept the message. The message must include every value that it refers to.
+/// Also, no value may be a block that a Phalanx node has blinded itself, keeping the payload.
 pub fn can_encode(ConsensusMessage { message, values, .. }: &ConsensusMessage) -> bool {
     missing_value(message, values).is_none() && !values.iter().any(is_held_block)
 }

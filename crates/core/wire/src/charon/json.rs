@@ -26,8 +26,10 @@ fn beginning_with<'a>(bracket: &[u8], bytes: &'a [u8]) -> Option<&'a [u8]> {
     if trimmed.starts_with(bracket) { Some(trimmed) } else { None }
 }
 
-/// Returns the SSZ decoding result, or falls back to JSON if SSZ decoding failed. Use it for types whose SSZ may start with any byte, but
-/// whose SSZ size differs from that of any valid JSON form.
+/// Returns the SSZ decoding result, or falls back to JSON if SSZ decoding failed.
+///
+/// Use this where the first byte cannot tell SSZ from JSON. Valid JSON for the type must never have a valid SSZ size, or it could be
+/// decoded as SSZ.
 pub(super) fn ssz_or_json<'a, T>(
     ssz: Result<T, DecodeError>,
     bytes: &'a [u8],

@@ -23,7 +23,8 @@ pub struct PeerInfo {
     pub started_at_ns: i64,
     /// Whether the peer uses blocks from builders.
     pub builder_api: bool,
-    /// Whether the peer adopted `builder_api` from the other nodes, because its operator has not set it. Always false from release 0.6.0.
+    /// Whether the peer copied its `builder_api` setting from the other nodes, because its operator has not set it. Always false for a peer
+    /// on release 0.6.0, which does not report this.
     pub follows_on_builders: bool,
     /// The name that the operator has given the peer.
     pub nickname: String,
@@ -42,13 +43,13 @@ pub struct PeerInfo {
     pub next_lock_hash: Option<Vec<u8>>,
     /// The epoch of the last fork in the peer's fork schedule. `None` if its software does not report this.
     pub last_fork_epoch: Option<u64>,
-    /// The indices of the nodes that the sender depends on as relays: one entry for each peer that it can reach only through a single other
-    /// node.
+    /// The operator indices of the nodes that the sender depends on as relays. If the sender can reach a peer only through one other node,
+    /// that node is listed. A node is listed twice if two peers depend on it.
     pub sole_relays: Vec<u8>,
     /// A bitmask of the peer's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5). Release 0.5.0 sets no bits.
     pub gloas_gaps: u32,
-    /// The latest slot in which the peer failed to sign and its operator has since dismissed that failure with `status --dismiss`. The
-    /// receiver then dismisses the failure too. Release 0.6.0 never reports one.
+    /// The slot of the peer's latest signing failure that its operator has dismissed with `status --dismiss`. The receiver then dismisses
+    /// the failure too. Release 0.6.0 never reports one.
     pub repaired_slot: Option<u64>,
     /// Whether the peer can sign the next duty. `None` for Charon, and for releases up to 0.7.0.
     pub ability: Option<Ability>,
@@ -66,7 +67,8 @@ pub enum Ability {
 }
 
 impl Ability {
-    /// Converts a wire value to an `Ability`. Returns `None` for an unknown value, such as one from a later release.
+    /// Decodes the number with which a peer reports whether it can sign the next duty. Returns `None` for an unknown number, such as one
+    /// from a later release.
     fn from_number(number: u32) -> Option<Ability> {
         [Ability::Signs, Ability::Waits, Ability::Unable]
             .into_iter()

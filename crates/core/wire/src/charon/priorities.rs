@@ -81,8 +81,8 @@ fn encode_common(common: &CommonPriorities) -> Vec<u8> {
 }
 
 impl Codec {
-    /// Scores the peers' priorities, and returns a consensus value with the priorities that at least `minimum` peers listed. Returns `None`
-    /// if the priorities cannot be scored.
+    /// Merges the peers' ranked lists of supported versions, protocols and block types into a consensus value. The value keeps the options
+    /// that at least `minimum` peers listed. Returns `None` if there are no lists, or if they are invalid.
     pub fn common(&self, reported: Vec<SignedPriorities>, minimum: usize) -> Option<Value> {
         let preferences: Vec<PeerPriorities> =
             reported.iter().map(|signed| signed.preferences.clone()).collect();
@@ -103,8 +103,8 @@ impl Codec {
         Ok(signed)
     }
 
-    /// Decodes a leader's result, and verifies the signatures of the peers' priorities in it. The engine checks whether the scores
-    /// follow from those priorities.
+    /// Decodes a consensus leader's proposal of the versions, protocols and block types that the peers have in common. Verifies the
+    /// signatures on the peers' lists included in it. The engine checks whether the proposed scores follow from those lists.
     pub(super) fn common_priorities(&self, received: &[u8]) -> Result<Value, Reject> {
         // Checked before anything is allocated for it.
         let limit = (self.peers.len() + 1) * MAX_PRIORITY_BYTES;

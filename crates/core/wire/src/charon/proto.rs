@@ -53,7 +53,7 @@ pub(crate) struct PeerInformation {
     #[prost(uint64, optional, tag = "1004")]
     pub(crate) last_fork_epoch: Option<u64>,
     /// The operator indices of the nodes that the sender depends on as relays. If the sender can reach a peer only through one other node,
-    /// that node is listed, once for each such peer.
+    /// that node is listed. A node is listed twice if two peers depend on it.
     #[prost(bytes = "vec", tag = "1005")]
     pub(crate) sole_relays: Vec<u8>,
     /// Whether the node's ledger has stored a last epoch, after which its key shares will not sign.
@@ -62,11 +62,14 @@ pub(crate) struct PeerInformation {
     /// A bitmask of the node's components that are not known to be ready for Gloas.
     #[prost(uint32, tag = "1007")]
     pub(crate) gloas_gaps: u32,
-    /// Whether the node uses builders' blocks. Only a node whose operator has not configured `builder-api` sends this field. Such a node
-    /// always sends false in `builder_api_enabled` (field 6).
+    /// Whether the node uses builders' blocks, if it copies that setting from its peers because `builder-api` is not configured. Absent
+    /// otherwise.
+    ///
+    /// Such a node sends false in `builder_api_enabled` (field 6), because release 0.6.0 would take true there for the operator's own
+    /// choice.
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,
-    /// The latest slot in which the node failed to sign and its operator has since dismissed that failure with `status --dismiss`.
+    /// The slot of the node's latest signing failure that its operator has dismissed with `status --dismiss`.
     #[prost(uint64, optional, tag = "1009")]
     pub(crate) repaired_slot: Option<u64>,
     /// Whether the node can sign the next duty: 1 if it can, 2 if it is waiting, and 3 if it cannot.
@@ -161,7 +164,7 @@ pub(crate) struct CommonResult {
     pub(crate) topics: Vec<CommonTopic>,
 }
 
-/// The priorities for one topic that enough peers have listed.
+/// One ranked list in the result of Charon's priority protocol, such as the versions or protocols that enough peers support.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CommonTopic {
     #[prost(message, optional, tag = "1")]

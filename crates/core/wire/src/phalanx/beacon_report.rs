@@ -10,7 +10,7 @@ use crate::reject::Reject;
 /// The report flag that is set if the sender requires two different consensus and execution clients to agree on checkpoints.
 const TWO_CLIENTS: u8 = 1;
 
-/// The flag for a beacon node that is merely missing the latest blocks.
+/// The flag for a beacon node that is missing the latest blocks. If its checkpoints differ, that does not indicate a chain split.
 const IS_TRAILING: u8 = 1;
 
 /// The maximum size of the checkpoint table: one entry per beacon node, plus one for the confirmed checkpoints.
@@ -45,8 +45,8 @@ pub(super) fn put_report(report: &BeaconReport, out: &mut Vec<u8>) {
     }
 }
 
-/// Decodes a beacon node report. For forward compatibility, unknown flags are ignored, an unknown role reads as `Spare`, and an unknown
-/// condition reads as `Unreliable`.
+/// Decodes a peer's report on its beacon nodes. For forward compatibility, unknown flags are ignored. A beacon node's unknown priority
+/// reads as `Role::Spare`, and an unknown health state reads as `Condition::Unreliable`.
 pub(super) fn report(reader: &mut Reader<'_>) -> Result<BeaconReport, Reject> {
     let [flags, quorum] = reader.array()?;
     let head_slot = reader.optional()?.map(Slot);

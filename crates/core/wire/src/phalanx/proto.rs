@@ -14,14 +14,14 @@ pub(super) struct Instance {
     pub(super) nonce: Vec<u8>,
 }
 
-/// The rollback check's request. It identifies the sending process, and may request the watermarks that the peer has recorded for the
-/// sender.
+/// The periodic request with which a node detects an outdated slashing database or a duplicate of itself. It identifies the sending
+/// process, and may request watermarks: the highest epochs and slot that the peer has seen the sender sign.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WatermarkQuery {
     #[prost(message, optional, tag = "1")]
     pub(super) instance: Option<Instance>,
-    /// The `at_ns` from the last reply that the querying node received from this query's recipient. It proves to the recipient that the
-    /// querying process was running at that time.
+    /// The timestamp `at_ns` from the recipient's last reply, echoed back. Only a process that received that reply can know it, so it
+    /// proves that the sender was running at that time.
     #[prost(sint64, optional, tag = "2")]
     pub(super) echo_ns: Option<i64>,
     /// Whether the sender wants the watermarks that the peer has recorded for it.
@@ -35,12 +35,13 @@ pub(super) struct WatermarkReply {
     /// The time of the reply, in nanoseconds since genesis.
     #[prost(sint64, tag = "1")]
     pub(super) at_ns: i64,
-    /// Whether `marks` is the response to a request for watermarks. If so, an empty list means that the peer has seen no signature.
+    /// Whether the query asked for `marks`, the highest epochs and slot that the querying node was seen to sign. If so, an empty `marks`
+    /// means that the replying peer has seen no signature.
     #[prost(bool, tag = "2")]
     pub(super) has_marks: bool,
     #[prost(message, repeated, tag = "3")]
     pub(super) marks: Vec<Mark>,
-    /// If the requesting node is running as several processes, the oldest one other than the sender of the query.
+    /// Another process that is running with the querying node's identity, if any. If there are several, this is the oldest.
     #[prost(message, optional, tag = "4")]
     pub(super) duplicate: Option<Instance>,
     /// Since when the replying peer has been continuously recording signatures, in nanoseconds since genesis. Earlier releases omit it.

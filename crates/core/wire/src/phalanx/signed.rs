@@ -1,5 +1,7 @@
-//! Splits a signed message into two parts for a bundle of partial signatures: an *object* that several entries can share, and the fields
-//! that are specific to each entry (docs/protocol/fast-wire.md).
+//! Splits signed messages so that a bundle of several validators' partial signatures stays small (docs/protocol/fast-wire.md).
+//!
+//! The part that validators have in common, such as attestation data, is the *object*, and is sent once. Each validator's *entry* holds the
+//! rest, such as its index.
 
 use std::sync::Arc;
 
@@ -14,11 +16,12 @@ use super::reader::{Reader, put_number, put_optional, put_sized};
 use crate::charon::checked_subcommittee;
 use crate::reject::Reject;
 
-/// The maximum size of a shared object, in bytes. Decoding copies the object into each entry, so this bounds a decoded bundle's size. The
-/// largest committee's aggregate takes 493 bytes.
+/// The maximum size, in bytes, of the data that several validators' messages share in a bundle of partial signatures. Decoding copies that
+/// data for each validator, so this bounds a decoded bundle's size. The largest committee's aggregate takes 493 bytes.
 const LONGEST_OBJECT: usize = 512;
 
-/// Appends the entry-specific fields of `signed` to `fields`, and returns the encoded object that entries can share.
+/// Splits `signed` for a bundle of partial signatures. Appends the validator's own fields, such as its index, to `fields`. Returns the
+/// encoded part that other validators' messages may share, such as attestation data.
 pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
     let slot_and_root = |slot: Slot, root: Root| [&slot.0.to_le_bytes()[..], &root.0].concat();
     match signed {
@@ -66,11 +69,14 @@ pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// A closure that reads one bundle entry's fields, and combines them with the shared object into the signed message.
+/// A closure that rebuilds one validator's signed message from a bundle of partial signatures. It reads that validator's own fields, and
+/// adds the data that several validators share.
 pub(super) type Join = Box<dyn Fn(&mut Reader<'_>) -> Result<Signed, Reject>>;
 
-/// Decodes an object that several validators have signed, such as attestation data. A partial signature bundle contains the object once,
-/// followed by one entry per validator. Returns a closure that reads an entry's own fields and combines them with the object.
+/// Decodes the data that several validators have signed, such as attestation data, which a bundle of partial signatures contains only once.
+///
+/// Returns a closure to call for each validator. The closure reads that validator's own fields, such as its index, and returns the complete
+/// signed message.
 pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Join, Reject> {
     if bytes.len() > LONGEST_OBJECT {
         return Err(Reject::Malformed("bundle: a signed object is too long"));

@@ -11,10 +11,10 @@ use crate::charon::MAX_ENTRIES;
 use crate::fields::{Field, Fields};
 use crate::reject::Reject;
 
-/// The protobuf field number of the watermarks in a reply.
+/// The protobuf field number of `WatermarkReply::marks`, which lists the highest epochs and slot seen for each validator.
 const MARKS: u32 = 3;
 
-/// Encodes a query.
+/// Encodes the rollback check's query, which can ask a peer for the highest epochs and slot that it has seen this node sign.
 pub fn encode_watermark_query(query: &WatermarkQuery) -> Vec<u8> {
     let query = proto::WatermarkQuery {
         instance: Some(encode_instance(query.instance)),
@@ -48,7 +48,8 @@ pub fn encode_watermark_reply(reply: &WatermarkReply) -> Vec<u8> {
     reply.encode_to_vec()
 }
 
-/// Decodes a watermark reply. The watermarks are counted before any memory is allocated for them.
+/// Decodes a peer's reply to the rollback check, with the highest epochs and slot that the peer has seen this node sign for each validator.
+/// The entries are counted before any memory is allocated for them.
 ///
 /// # Errors
 /// The message is malformed, which is the peer's fault.

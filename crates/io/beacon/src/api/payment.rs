@@ -15,7 +15,7 @@ pub struct BlockPayment {
     pub kind: PaymentKind,
 }
 
-/// The part of a block that determines its payments, which depends on the fork.
+/// The source of a block's payment to its proposer: the execution payload before Gloas, and the bid from Gloas on.
 #[derive(Clone, Debug)]
 pub enum PaymentKind {
     /// Before Gloas, the block contains its execution payload.

@@ -67,7 +67,7 @@ pub(crate) struct Call {
     pub(crate) may_be_early: bool,
     /// Whether to discard the response of an endpoint that is not synced, because it is worse than no response.
     pub(crate) needs_sync: bool,
-    /// Whether to first query the endpoints that have the head that this node follows.
+    /// Whether to prefer endpoints that have this node's current head block.
     pub(crate) needs_head: bool,
 }
 
@@ -87,8 +87,8 @@ pub(crate) enum PlainerForm {
 const RATE_LIMITS_PER_FALLBACK: u32 = 3;
 
 impl PlainerForm {
-    /// Whether a request that failed with `problem` is worth retrying in its other form. The two forms are the usual request and the
-    /// fallback that `self` describes, such as an older path or JSON instead of SSZ.
+    /// Whether to retry a request in its other form after it failed with `problem`. A request has two forms: the usual one, and this
+    /// fallback, such as an older path or JSON instead of SSZ.
     ///
     /// `was_plainer` is true if the fallback was the one that failed. `rate_limits` counts the rate-limited requests in a row, including
     /// this one.
@@ -110,8 +110,8 @@ impl PlainerForm {
         }
     }
 
-    /// Returns how long an endpoint is sent this fallback version of a request first, once the normal request has failed there and the
-    /// fallback has worked.
+    /// Returns how long the client keeps trying this fallback first for an endpoint. The period starts when the usual request fails there
+    /// and the fallback works.
     pub(crate) fn preferred_for(&self) -> Duration {
         match self {
             // A temporary error also leads to this form, and a full block is many times as large.

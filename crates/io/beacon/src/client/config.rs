@@ -19,8 +19,8 @@ pub struct ClientConfig {
     /// The genesis fork version of the cluster's network. Endpoints on other networks are rejected. If `None`, the first endpoint to
     /// respond determines the network.
     pub genesis_fork_version: Option<Version>,
-    /// The expected chain configuration, if known. An endpoint is rejected if its constants differ, or if its fork schedule differs up to
-    /// `KnownChain::settled`, the last epoch whose forks are certain.
+    /// The expected chain configuration, if known. An endpoint is rejected if its constants or its fork schedule differ. Forks after the
+    /// epoch `KnownChain::settled` may still change, so they are not compared.
     pub chain: Option<KnownChain>,
     /// The timeout for a query to one endpoint.
     pub timeout: Duration,
@@ -31,7 +31,8 @@ pub struct ClientConfig {
     /// Blocks are an exception. If an endpoint has not responded within this timeout, the block is sent a second time. The client gives up
     /// only when this much time has passed since the end of the duty.
     pub submit_timeout: Duration,
-    /// Whether a query keeps running after its timeout, until its response is no longer useful. Otherwise the timeout cancels the query.
+    /// Whether a slow query is left running past its timeout, for as long as its response would be useful. If false, the timeout cancels
+    /// the query.
     pub retries_queries: bool,
     /// Whether a submission keeps running after its timeout, until it is no longer useful. Otherwise the timeout cancels the submission.
     pub retries_submissions: bool,

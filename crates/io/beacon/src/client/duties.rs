@@ -51,8 +51,10 @@ impl Client {
         Ok(all)
     }
 
-    /// Fetches all proposer duties of an epoch, with their dependent root. With v2 of the route, the dependent root is the same as for the
-    /// attester duties. If the beacon node supports only v1, the dependent root is that of the last block before the epoch.
+    /// Fetches all proposer duties of an epoch, with their dependent root. Tries v2 of the route, then v1.
+    ///
+    /// The dependent root differs by version. In v2, it equals that of the epoch's attester duties. In v1, it is the root of the last block
+    /// before the epoch.
     ///
     /// # Errors
     /// No endpoint responds.
@@ -105,8 +107,8 @@ impl Client {
     }
 }
 
-/// Makes the call prefer endpoints that have the followed head. A beacon node that is stuck at an old block returns wrong duties without an
-/// error.
+/// Makes the call prefer endpoints that have this node's current head block. A beacon node that is stuck at an old block returns wrong
+/// duties without an error.
 fn at_head(call: Call) -> Call {
     Call { needs_head: true, ..call }
 }

@@ -43,8 +43,8 @@ pub(crate) struct Endpoint {
     /// The kinds of request for which this endpoint needed a fallback, such as an older path or JSON instead of SSZ. Each maps to the time
     /// when it switched to the fallback.
     plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,
-    /// For each kind of request, how many times in a row this endpoint has rate limited it. An immediate retry in the other form (see
-    /// `PlainerForm`) is not counted.
+    /// For each kind of request, how many times in a row this endpoint has rate limited it. An immediate retry in a different format, such
+    /// as JSON instead of SSZ (see `PlainerForm`), is not counted.
     rate_limits: Mutex<BTreeMap<&'static str, u32>>,
 }
 
@@ -128,8 +128,8 @@ impl Endpoint {
         EndpointFailure { endpoint: self.name.clone(), problem }
     }
 
-    /// Whether this endpoint switched to a fallback for this kind of request, such as an older path or JSON instead of SSZ, less than
-    /// `within` ago.
+    /// Whether this kind of request should use its fallback on this endpoint, such as an older path or JSON instead of SSZ. True for the
+    /// duration `within` after the endpoint switched to the fallback.
     pub(crate) fn takes_plainer_form(&self, request: &'static str, within: Duration) -> bool {
         self.plainer_forms.lock().get(request).is_some_and(|since| since.elapsed() < within)
     }

@@ -1,8 +1,9 @@
-//! Sends one request to one endpoint, and handles its fallback form and its deadline (docs/protocol/beacon-requests.md).
+//! Sends one request to one endpoint, and enforces its deadline. If needed, retries it in a fallback form, such as an older path or JSON
+//! instead of SSZ (docs/protocol/beacon-requests.md).
 //!
 //! When the chain does not finalize, all beacon nodes tend to be slow at once. A request that is cancelled and resent would then never get
-//! a response, and would add to the load. So a request with `is_retried` keeps running until its response is no longer useful. After its
-//! timeout, it is merely *overdue*.
+//! a response, and would add to the load. So if `Call::is_retried` is set, the timeout only marks the request as *overdue*. The request
+//! keeps running until its response is no longer useful.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -35,8 +36,8 @@ impl Client {
         Duration::from_millis(left_ms).max(call.timeout)
     }
 
-    /// Whether `call` may keep running after its `timeout` instead of being cancelled. True if it has `is_retried` set, and its response
-    /// would still be useful after the timeout.
+    /// Whether `call` is left running when its timeout expires, instead of being cancelled. True if the call allows that (`is_retried`),
+    /// and the deadline for a useful response is later than the timeout.
     pub(super) fn outlasts_timeout(&self, call: &Call) -> bool {
         self.time_limit(call) > call.timeout
     }

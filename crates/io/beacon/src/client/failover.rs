@@ -135,10 +135,10 @@ impl Client {
         Ok(value)
     }
 
-    /// Races the preferred endpoints, and returns the first valid response.
+    /// Races the endpoints in `order.preferred`, and returns the first valid response.
     ///
-    /// The reserve endpoints are then tried one at a time, but only while every endpoint queried so far has exceeded its timeout or failed
-    /// a request that a working one would serve. Not having the requested data does not count as such a failure.
+    /// The lower-ranked endpoints in `order.reserve` are then tried one at a time. That happens only as long as every endpoint queried so
+    /// far has timed out or failed through its own fault. Not having the requested data is not a fault.
     async fn race_endpoints<T: Send>(
         &self,
         order: Order,
@@ -231,8 +231,8 @@ impl Client {
         result
     }
 
-    /// Whether the endpoint is known to be healthy and synced. Returns false for an endpoint that is not being polled, unless it is the
-    /// first configured one.
+    /// Whether the endpoint is known to be healthy and synced. The first configured endpoint only needs a healthy state. Any other endpoint
+    /// must also be polled regularly for its sync status.
     fn is_known_in_sync(&self, endpoint: &Endpoint) -> bool {
         let is_polled = self.is_watched() && !self.is_idle(endpoint.position);
         endpoint.state() == State::Healthy && (is_polled || endpoint.position == 0)
@@ -294,9 +294,9 @@ struct InFlight {
     overdue_at: Instant,
 }
 
-/// Awaits `preferred`, the request to the preferred endpoints. Falls back to `reserve`, the request to the lower-ranked endpoints, in two
-/// cases: `preferred` takes longer than `overdue_after`, or all its endpoints fail a request that a working one would serve. Not having the
-/// requested data does not count as such a failure.
+/// Awaits `preferred`, the request to the preferred endpoints. Falls back to `reserve`, the request to the lower-ranked endpoints, if
+/// `preferred` takes longer than `overdue_after`, or if all preferred endpoints fail through their own fault. Not having the requested data
+/// is not a fault.
 async fn or_reserve<T>(
     preferred: impl Future<Output = Outcome<T>>,
     overdue_after: Option<Duration>,
@@ -328,8 +328,8 @@ fn are_own_faults(failures: &[EndpointFailure]) -> bool {
     failures.iter().all(|failure| failure.problem.is_own_fault())
 }
 
-/// Records the winning response's latency. Endpoints that were queried earlier get the same sample, because they would have taken at least
-/// as long.
+/// Records the latency of the endpoint that won a race. Endpoints that were queried before the winner and are still pending get the same
+/// latency, as a lower bound on their own.
 fn record_latency(winner: &Endpoint, in_flight: &[InFlight], call: &Call, took: Duration) {
     let place = in_flight.iter().position(|one| one.endpoint.position == winner.position);
     for earlier in &in_flight[..place.unwrap_or(0)] {

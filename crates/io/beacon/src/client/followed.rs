@@ -44,8 +44,8 @@ struct Followed {
     /// The position of the beacon node whose head event was chosen.
     source: usize,
     since: Instant,
-    /// The event last forwarded to validator clients for `head`, by topic. Each value is the position of the endpoint that sent the event,
-    /// and the event's data.
+    /// Maps each event topic to the last event about `head` that was forwarded to validator clients: the position of the endpoint that sent
+    /// it, and its data.
     sent: BTreeMap<String, (usize, String)>,
 }
 
@@ -65,11 +65,11 @@ impl Heads {
 }
 
 impl Followed {
-    /// Forwards `event` to validator clients if it is the first of its topic for `self.head`. The event may come from any endpoint, since
-    /// `self.source`, the endpoint whose head was chosen, may not support the topic.
+    /// Forwards `event` to validator clients if it is about the chosen head, and is the first of its topic. Any endpoint may supply it,
+    /// because the endpoint whose head was chosen may not support the topic.
     ///
-    /// With `may_update`, a changed event is forwarded too, if it comes from `self.source` or from the endpoint that sent the previous one.
-    /// From Gloas on, a head is announced again with its payload.
+    /// With `may_update`, also forwards a changed event, since from Gloas on a head is announced again with its payload. The update must
+    /// come from the endpoint whose head was chosen, or from the one that sent the previous event.
     fn offer(
         &mut self,
         event: &Announcement,
@@ -144,7 +144,8 @@ impl Client {
         is_fresh && !is_silent && heads.is_followed_at(endpoint.position) == Some(true)
     }
 
-    /// Returns the order in which to query the endpoints, with those that have the followed head first, even if they are reserve endpoints.
+    /// Returns the order in which to query the endpoints. Those that have this node's current head block come first, even if they are
+    /// normally used only as a last resort.
     pub(super) fn order_by_head(&self) -> Order {
         let Order { mut preferred, reserve } = self.order();
         let (with_head, reserve): (Vec<_>, Vec<_>) =

@@ -66,8 +66,11 @@ impl Client {
         self.inner.endpoints[position].gloas_routes.has_accepted(PREFERENCES)
     }
 
-    /// Refreshes [`Client::missing_gloas_routes`] by posting an empty list to each missing route, and to the proposer preferences route. No
-    /// beacon node builds or publishes anything for an empty list. Returns whether the preferences route is proven to exist.
+    /// Probes which Gloas routes the endpoint supports, and updates [`Client::missing_gloas_routes`]. Returns true if the endpoint is known
+    /// to support the proposer preferences route.
+    ///
+    /// Posts an empty list to that route, and to each route previously found missing. No beacon node builds or publishes anything for an
+    /// empty list.
     ///
     /// # Errors
     /// The endpoint fails, or returns an unusable response.

@@ -62,7 +62,10 @@ impl Client {
 }
 
 /// Merges the results of a list that was sent in several requests. `earlier` is the result so far, and `next` is the result of the request
-/// that begins at list index `start`. The more severe result wins.
+/// that begins at list index `start`.
+///
+/// If both list rejected items, the lists are joined. Otherwise returns the worse result. From best to worst: success, duplicate, rejected
+/// items, rejected request, any other error.
 fn join_results<T>(
     earlier: Option<Result<T, Problem>>,
     mut next: Result<T, Problem>,

@@ -13,7 +13,7 @@ use super::gather::gather;
 use crate::api::{MediaType, ProposerPreparation};
 use crate::error::{EndpointFailure, Error, Problem};
 
-/// How to interpret an endpoint's rejection of a submission.
+/// Whether an endpoint's rejection of a submission counts against its health, is only logged, or is ignored.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rejection {
     /// The rejection counts against the endpoint's health.

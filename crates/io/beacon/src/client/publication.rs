@@ -44,7 +44,8 @@ pub(super) type PublicationObserver = Arc<dyn Fn(usize, Result<(), &Problem>) + 
 enum Delivery {
     /// The endpoint accepted the request, or reported a duplicate.
     Accepted,
-    /// The request failed with this problem, but the endpoint has the block or payload anyway.
+    /// The request failed with this problem, but the endpoint turned out to have the published block or payload anyway, for example from
+    /// gossip.
     Despite(Problem),
 }
 
@@ -59,7 +60,7 @@ pub(crate) struct RequestedValidation {
 struct Publication {
     published: Published,
     ssz: Call,
-    /// Whether it is a blinded block, which the beacon node only hands to a relay.
+    /// Whether this publication is a blinded block, which the beacon node only hands to an MEV relay.
     is_for_relay: bool,
     /// Whether a beacon node can publish from this request alone. False for a blinded block, and for a payload without its blobs. Even a
     /// healthy beacon node rejects those if it is not connected to the builder's relay, or does not have the blobs.
@@ -68,7 +69,8 @@ struct Publication {
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
     /// The end of the duty. No request starts after this time.
     until: Instant,
-    /// Cancelled once an authoritative endpoint (see `authoritative_endpoints`) has the block.
+    /// Cancelled once the block has reached a preferred endpoint that has the chain head, or any preferred endpoint if none has the head.
+    /// See `authoritative_endpoints`.
     done: CancellationToken,
     /// Cancelled when any endpoint has the block.
     taken: CancellationToken,
@@ -85,8 +87,8 @@ impl Client {
     /// Records the broadcast validation level that a validator client requested for this slot's block. If there are several requests for
     /// the slot, the strictest wins.
     ///
-    /// The level stays in effect for later slots until a client submits a block for one of them. This is needed because other nodes of the
-    /// cluster may publish a block before our validator client submits it.
+    /// The level also applies to later slots, until the next call replaces it. This is needed because the cluster may publish a block
+    /// before this node's validator client has submitted it.
     pub fn request_validation(&self, slot: Slot, level: Option<BroadcastValidation>) {
         let mut requested = self.inner.validation.lock();
         let of_others = if requested.slot == slot { requested.level } else { None };
@@ -94,11 +96,10 @@ impl Client {
     }
 
     /// Returns a clone of this client that calls `observer` with each endpoint's position and its result for a published block or payload.
+    /// A call can come after the submission has returned.
     ///
-    /// Other nodes of the cluster publish the same block. A clear failure is reported even if the endpoint got the block from one of them
-    /// anyway. An error that may just mean that another node published first is not reported.
-    ///
-    /// A report can arrive after the submission has returned.
+    /// Other nodes of the cluster publish the same block. So an error that may just mean "already published" is not reported. An error that
+    /// clearly shows a fault is reported, even if the block reached the endpoint by another route.
     pub fn observing_publications(
         &self,
         observer: impl Fn(usize, Result<(), &Problem>) + Send + Sync + 'static,
@@ -285,11 +286,10 @@ impl Client {
         Err(last_problem)
     }
 
-    /// Reports to the publication observer how an endpoint handled our request, once the endpoint has the block.
+    /// Reports an endpoint's result to the callback from `observing_publications`, once the endpoint has the block.
     ///
-    /// `lasting_problem` is an error that the endpoint kept returning while it did not have the block. At the time, the error could have
-    /// meant that the block was invalid. The endpoint has since imported the block, which proves it valid, so the error is reported as the
-    /// endpoint's failure.
+    /// `lasting_problem` is an error that the endpoint kept returning before it had the block. The block has since proved valid, so that
+    /// error is reported as the endpoint's fault.
     fn report_delivery(
         &self,
         endpoint: &Endpoint,
@@ -478,8 +478,8 @@ fn other_encoding(media: MediaType) -> MediaType {
 }
 
 impl Publication {
-    /// Whether `problem` proves that the endpoint is faulty. A working beacon node never causes such a problem, even if it already got the
-    /// block from another node of the cluster or finds the block invalid.
+    /// Whether `problem` proves that the endpoint is faulty. False for any error that a working beacon node could return, for example for
+    /// an invalid block or one that another node has already published.
     fn is_failure(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { code: 401 | 403 | 413, .. } => true,
@@ -488,8 +488,8 @@ impl Publication {
         }
     }
 
-    /// Whether `problem` counts as the endpoint's failure if it persists. A brief error may just mean that the endpoint is importing the
-    /// same block, published by another node of the cluster. It counts only if it lasts longer than that import would take.
+    /// Whether `problem` shows a faulty endpoint if it lasts longer than a block import. A brief error may just mean that the endpoint is
+    /// importing the same block, published by another node of the cluster.
     fn is_failure_if_lasting(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { message, .. } => self.is_complete && !may_be_importing(message),

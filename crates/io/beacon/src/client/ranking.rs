@@ -13,17 +13,19 @@ use super::health::State;
 pub struct Ranking {
     /// The endpoints that are normally queried.
     pub preferred: Vec<usize>,
-    /// The endpoints that are queried only after all preferred ones have failed a request that a working endpoint would serve. Not having
-    /// the requested data does not count as such a failure.
+    /// The last-resort endpoints. They are queried only after all preferred ones have failed through their own fault. Not having the
+    /// requested data is not a fault.
     pub reserve: Vec<usize>,
-    /// The reserve endpoints that are on another fork. They still get submissions, but only the queries that target them explicitly.
+    /// The endpoints in the `reserve` list that are on another fork. They still get submissions, but only the queries that target them
+    /// explicitly.
     pub contradicted: Vec<usize>,
     /// Whether the spare endpoints are in use like the others, instead of being idle.
     pub needs_spares: bool,
 }
 
 impl Ranking {
-    /// The configured order, with the spares in reserve.
+    /// Returns the initial ranking, in the configured order. The rate-limited spare endpoints go into `reserve`, and are queried only when
+    /// the others fail.
     pub(super) fn configured(config: &ClientConfig) -> Ranking {
         let spare = first_spare(config);
         Ranking {
@@ -50,8 +52,8 @@ pub(super) struct Order {
 }
 
 impl Client {
-    /// Returns a clone of this client whose queries, event streams and fee recipients go only to the endpoint at this position in
-    /// [`Client::endpoints`].
+    /// Returns a clone of this client that is pinned to the endpoint at this position in [`Client::endpoints`]. The clone sends queries,
+    /// event subscriptions and fee recipient updates only to that endpoint.
     pub fn at(&self, position: usize) -> Client {
         Client { only: Some(position), ..self.clone() }
     }
@@ -70,8 +72,8 @@ impl Client {
         }
     }
 
-    /// Makes the client verify each idle spare endpoint's chain again before its next request. Nothing else would reveal that a spare has
-    /// missed a fork.
+    /// Makes the client verify the chain of each unused spare endpoint again before its next request. A spare gets no requests while the
+    /// other endpoints work, so nothing else would reveal that it has missed a fork.
     pub fn recheck_idle_spares(&self) {
         let idle = self.inner.endpoints.iter().filter(|endpoint| self.is_idle(endpoint.position));
         for spare in idle {
@@ -93,7 +95,8 @@ impl Client {
         self.inner.ranking.borrow().is_idle(position, &self.inner.config)
     }
 
-    /// Waits until [`Client::is_idle`] has this value.
+    /// Waits until the spare endpoint at `position` is taken out of use (if `is_idle` is true) or put into use (if false). See
+    /// [`Client::is_idle`].
     pub async fn until_idle_is(&self, position: usize, is_idle: bool) {
         self.until_ranked(|ranking| ranking.is_idle(position, &self.inner.config) == is_idle).await;
     }
@@ -137,8 +140,9 @@ impl Client {
         self.inner.endpoints.iter().filter(is_meant).cloned().collect()
     }
 
-    /// Returns the positions of the endpoints whose response to a publication is final: the preferred ones that have the chain head, or all
-    /// preferred ones if none has it. An endpoint without the head may accept a block that it cannot verify.
+    /// Returns the positions of the endpoints that decide whether a publication has succeeded. These are the endpoints in
+    /// `Ranking::preferred` that have the chain head, or all of them if none has it. An endpoint without the head may accept a block that
+    /// it cannot verify.
     pub(super) fn authoritative_endpoints(&self) -> Vec<usize> {
         let preferred = self.order().preferred.into_iter().map(|endpoint| endpoint.position);
         let (behind, current): (Vec<_>, Vec<_>) = preferred.partition(|at| self.lacks_head(*at));
@@ -147,8 +151,8 @@ impl Client {
 
     /// Updates the metric that shows whether a fallback is used instead of the first configured endpoint.
     ///
-    /// After `set_watched`, the metric depends only on whether the first endpoint is ranked as preferred, so that a single failed request
-    /// raises no alert. Otherwise it is also set while that endpoint is unhealthy.
+    /// The metric is set while the ranking has demoted the first endpoint. If nothing monitors the endpoints (see `set_watched`), it is
+    /// also set while that endpoint is unhealthy. With monitoring, a single failed request thus raises no alert.
     pub(super) fn show_use_of_first(&self) {
         let is_failing = !self.is_watched() && self.inner.endpoints[0].state() != State::Healthy;
         let is_demoted = !self.inner.ranking.borrow().preferred.contains(&0);

@@ -43,7 +43,7 @@ pub(crate) fn fork(name: &str) -> Result<Fork, Problem> {
     name.parse().map_err(|error: UnknownFork| Problem::UnsupportedFork(error.to_string()))
 }
 
-/// Returns the problem for a known fork whose containers are not supported.
+/// Converts the error for a known fork with unsupported containers into a `Problem`.
 pub(crate) fn unsupported(error: UnsupportedFork) -> Problem {
     Problem::UnsupportedFork(error.to_string())
 }

@@ -12,8 +12,8 @@ use super::endpoint::Endpoint;
 use super::health::State;
 use crate::error::Problem;
 
-/// How many slots this client waits before it warns about a failing endpoint. The code that monitors the endpoints is expected to log the
-/// endpoint as unhealthy within that time, which makes the warning unnecessary.
+/// How many slots an endpoint must keep failing before this client logs a warning. The endpoint monitor normally logs it as unhealthy
+/// sooner, and the delay avoids a duplicate warning.
 const REPORTED_WITHIN_SLOTS: u32 = 3;
 
 /// For how many slots an endpoint's last problem can still be reported as the cause of a change in its health.
@@ -112,8 +112,10 @@ impl Client {
         }
     }
 
-    /// Records a finished request in the metrics. If the request targeted one endpoint, its failure is not counted while another endpoint
-    /// is healthy, because the metrics track requests that no endpoint can serve.
+    /// Records a finished request in the metrics.
+    ///
+    /// The error metric tracks requests that no endpoint can serve. So a failed request that was pinned to one endpoint is not recorded if
+    /// another endpoint is healthy.
     pub(super) fn count_finished(&self, request: &'static str, started: Instant, has_failed: bool) {
         let works = |position: usize| {
             self.only.is_some_and(|only| only != position)

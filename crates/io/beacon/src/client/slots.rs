@@ -9,7 +9,7 @@ use crate::api::block::Block;
 use crate::api::payment::BlockPayment;
 use crate::error::Error;
 
-/// How many slots are searched for the next block.
+/// How many slots after an apparently empty slot are searched for a block whose parent proves that the slot was skipped.
 const SEARCHED_SLOTS: usize = 32;
 
 /// The result of looking up a slot's block. It distinguishes a slot that is proven empty from one whose block is just unavailable.

@@ -1,9 +1,9 @@
 //! Sends submissions to every endpoint, because each beacon node reaches different peers. One success is enough, and this applies
 //! separately to each item of a list.
 //!
-//! If a submission depends on the head, the success must normally come from a preferred endpoint that has the head
-//! (`Client::authoritative_endpoints`). Another endpoint's success counts only if all of those are unreachable, or if one of them rejects
-//! the submission.
+//! A submission that depends on the head normally needs a success from an *authoritative* endpoint: a preferred one that has the head
+//! (`Client::authoritative_endpoints`). Any endpoint's success is enough if the authoritative ones are all unreachable, or if one of them
+//! rejects the submission.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,9 +38,10 @@ impl Client {
         self.submit_each(request, authoritative, submit).await
     }
 
-    /// Runs `submit` for all endpoints in parallel, and returns as soon as one of the `authoritative` endpoints succeeds. Another
-    /// endpoint's success counts only after all authoritative ones have failed, and only if one of them rejected the submission or all are
-    /// unreachable.
+    /// Runs `submit` for all endpoints in parallel. Returns as soon as one of the endpoints at the positions in `authoritative` succeeds.
+    ///
+    /// If all of those fail, another endpoint's success counts in two cases: all of them are unreachable, or at least one of them rejected
+    /// the submission.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,

@@ -18,7 +18,7 @@ use crate::error::{EndpointFailure, Error, Problem};
 /// Ids per GET request. The keys must fit into a request line of 8 KiB.
 const IDS_PER_GET: usize = 64;
 
-/// Ids per POST request. Their keys take 400 KiB.
+/// The maximum number of validator IDs per POST request. If the IDs are public keys, the body takes about 400 KiB.
 const IDS_PER_POST: usize = 4_096;
 
 /// The minimum timeout for fetching a validator list in the background. A beacon node may have to load a whole state to serve it.

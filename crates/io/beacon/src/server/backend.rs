@@ -51,8 +51,9 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// Waits for the aggregate that the cluster decides on for this attestation data and committee.
     ///
     /// # Errors
-    /// Fails if none of the cluster's validators aggregates for the committee, the attestation data is not the decided data, or nothing is
-    /// decided by the duty's deadline.
+    /// - None of the cluster's validators aggregates for the committee.
+    /// - `data_root` does not match the attestation data that the cluster decided on.
+    /// - Nothing is decided by the duty's deadline.
     fn aggregate(
         &self,
         slot: Slot,
@@ -78,7 +79,7 @@ pub trait Backend: Clone + Send + Sync + 'static {
         block: Root,
     ) -> impl Future<Output = Result<SyncCommitteeContribution, ApiError>> + Send;
 
-    /// Submits contributions signed with this node's shares, which contain the validators' complete selection proofs.
+    /// Submits contributions signed with this node's key shares. Each contribution contains the validator's complete selection proof.
     /// Returns one result per item, in the same order.
     fn submit_contributions(
         &self,

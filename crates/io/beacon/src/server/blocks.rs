@@ -46,9 +46,12 @@ pub(crate) async fn produce<B: Backend>(
     Ok(respond(&proposal, encoding))
 }
 
-/// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: serves the decided block from Gloas on. A client that
-/// wants the payload included waits for the node that holds it. Other clients request it afterwards. A POST body lists builders, but only
-/// the validator's signed authentication for them is used.
+/// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: serves the decided block from Gloas on.
+///
+/// With `include_payload`, the response waits until the payload has arrived from the cluster node that built it. Without, the validator
+/// client requests the payload separately.
+///
+/// A POST body lists builders, but only the validator's signed authentication for them is used.
 pub(crate) async fn produce_v4<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(slot): Path<String>,

@@ -21,7 +21,7 @@ pub(crate) struct Reservation {
     bytes: AtomicUsize,
 }
 
-/// A body whose bytes are reserved as they arrive.
+/// A request body whose bytes are counted, as they arrive, against the server's memory limit for all request bodies.
 pub(crate) struct CountedBody {
     body: Incoming,
     reservation: Arc<Reservation>,

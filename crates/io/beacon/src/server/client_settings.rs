@@ -1,7 +1,8 @@
-//! A validator client's fee recipients and registrations. Both are always accepted, and serve only as evidence of the client's settings.
+//! Handles a validator client's fee recipients and registrations. Both are always accepted, and serve only as evidence of the client's
+//! settings.
 //!
 //! They are not forwarded: the cluster sets the fee recipients, and registrations signed with a share cannot be combined, because each
-//! client sets its own timestamp. The node sends its own to the beacon nodes.
+//! client sets its own timestamp. Instead, the node sends the cluster's fee recipients and registrations to the beacon nodes.
 
 use std::sync::Arc;
 

@@ -103,7 +103,8 @@ fn head_v2_frame(head: HeadEvent, fork: Fork) -> Bytes {
     encode_event("head_v2", &event.to_string()).into()
 }
 
-/// Tries each beacon node once. Returns an error only if all refuse the request.
+/// Opens the upstream event stream, trying each beacon node at most once. Returns an error only if all of them reject the subscription with
+/// status 400 or 404.
 async fn connect(events: &mut Events, endpoints: usize) -> Result<(), ApiError> {
     let mut rejection = None;
     for _ in 0..endpoints {

@@ -37,7 +37,7 @@ const HEADERS_MAX: usize = 100;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 tokio::task_local! {
-    /// Marks the task of one connection.
+    /// Set inside each task that serves an HTTP connection, so that code can detect such a task. A panic there closes only that connection.
     static CONNECTION: ();
 }
 

@@ -74,13 +74,13 @@ pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<R
     Ok(([(CONTENT_TYPE, MediaType::Json.as_str())], body).into_response())
 }
 
-/// `GET /eth/v1/beacon/blocks/head/root`: returns the root of the block that sync committee members sign. The response is never cached. A
-/// slow beacon node does not delay the response, because the next beacon node is queried as well.
+/// `GET /eth/v1/beacon/blocks/head/root`: returns the root of the block that sync committee members sign. This is the head that the cluster
+/// chooses, which may differ from the beacon node's. If the beacon node's head is optimistic, its response is passed on unchanged.
+///
+/// The response is never cached. A slow beacon node does not delay the response, because the next beacon node is queried as well.
 ///
 /// Prysm sends one request per validator, all at once. These requests share one upstream query, because so many separate queries would
 /// delay the beacon node's sync contributions.
-///
-/// If the beacon node's head is verified (not optimistic), the response contains the head that the cluster signs instead.
 pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Json<Value>, ApiError> {
     let send = || async {
         let mut response = app.client.head_root_json().await?;

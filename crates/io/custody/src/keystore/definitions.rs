@@ -49,7 +49,7 @@ struct Entry {
     line: usize,
     /// The entry's fields by name. A value that is a list, a mapping or an alias is stored as an empty string.
     fields: BTreeMap<String, Zeroizing<String>>,
-    /// The name of the field whose value comes next.
+    /// While parsing: the field name that was just read, and whose value is the next item in the file.
     open_field: Option<String>,
 }
 
@@ -58,7 +58,8 @@ impl Definitions {
     /// may be valid only inside a container.
     ///
     /// # Errors
-    /// Fails unless the file states whether each validator is enabled, since any key might otherwise be disabled.
+    /// Fails unless the file states whether each validator is enabled. Without that, there is no way to tell which keys the user has
+    /// disabled.
     pub(super) fn read(&mut self, path: &Path) -> Result<(), Error> {
         let unusable = |why: String| Error::Definitions { path: path.to_owned(), why };
         if !path.is_file() {
@@ -77,7 +78,8 @@ impl Definitions {
         Ok(())
     }
 
-    /// Whether a keystore with this public key may be disabled. A keystore that declares no key could be any of the disabled ones.
+    /// Whether the definitions files might mark this keystore as disabled. `key` is the public key that the keystore declares. If it is
+    /// `None`, the keystore cannot be identified, so this returns true if any key is disabled.
     pub(super) fn may_disable(&self, key: Option<PublicKeyBytes>) -> bool {
         match key {
             Some(key) => self.disabled.contains(&key),

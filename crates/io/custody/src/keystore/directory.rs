@@ -75,8 +75,10 @@ impl KeystoreDirectory {
     }
 
     /// Loads the keystores' decryption keys from a key cache, and returns their number. This costs about one key derivation. A missing,
-    /// damaged or outdated cache yields no keys. Call this before [`retain`](Self::retain), because the cache can only be decrypted with
-    /// all of its keystores.
+    /// damaged or outdated cache yields no keys.
+    ///
+    /// Call this before [`retain`](Self::retain) drops any keystores. The cache's own key is derived from the salts and passwords of all
+    /// keystores that it lists.
     pub fn load_key_cache(&self, path: &Path) -> usize {
         *self.cached.get_or_init(|| self.key_cache().load(path).unwrap_or(0))
     }

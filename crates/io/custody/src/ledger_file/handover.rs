@@ -11,8 +11,8 @@ use super::schema::{
     CREATE_HANDOVER, DROP_HANDOVER, HANDOVER_VERSION, from_sql_number, sql_number, version_of,
 };
 
-/// Reads the ledger's *handover*, if it has one. A handover is a promise to sign nothing after a last epoch. Adds the handover's row to
-/// `digest`.
+/// Reads the ledger's handover, if any, and adds its row to `digest`. A handover sets the last epoch in which the current key shares may
+/// sign.
 pub(super) fn read(connection: &Connection, digest: &mut Digest) -> rusqlite::Result<Option<Handover>> {
     // A ledger has `HANDOVER_VERSION` only while it has a handover.
     if version_of(connection)? != HANDOVER_VERSION {

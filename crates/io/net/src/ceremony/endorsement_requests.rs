@@ -1,4 +1,5 @@
-//! Tracks peers' endorsement requests until the ceremony responds to them. At most one is pending per peer and topic.
+//! Tracks peers' requests for this node to endorse (sign) one of their key ceremony broadcasts, until the ceremony responds. At most one
+//! request is pending per peer and broadcast type (`Topic`).
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ struct Requests {
 }
 
 impl EndorsementRequests {
-    /// Registers a request. An earlier request with the same peer and topic is dropped without a response.
+    /// Registers a peer's request for this node's signature of a ceremony broadcast of type `topic`. The peer's earlier request for the
+    /// same type, if any, is dropped without a response.
     pub(crate) fn take(&self, from: PeerIndex, topic: Topic) -> (RequestId, oneshot::Receiver<Signature>) {
         let mut requests = self.lock();
         let request_id = RequestId(requests.next);

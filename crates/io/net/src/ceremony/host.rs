@@ -160,7 +160,8 @@ impl Host {
         }
     }
 
-    /// Sets the updated builder registrations that this node serves to peers. Their requests wait until this is called.
+    /// Sets the updated builder registrations that this node serves to peers. A peer's request for the registrations waits until this
+    /// method is called.
     pub fn offer_registrations(&self, registrations: &[SignedValidatorRegistration]) {
         self.0.registrations.offer(registrations);
     }
@@ -217,7 +218,7 @@ struct TaskContext {
 }
 
 impl TaskContext {
-    /// Spawns one task per peer that sends this node's sync reports.
+    /// Spawns one task per peer that regularly reports this node's current ceremony step to that peer.
     fn report(&self) {
         let signature = key_pair(&self.config.host.key).sign(&self.config.definition_hash);
         let header = ReportHeader {

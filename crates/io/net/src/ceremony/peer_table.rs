@@ -18,11 +18,11 @@ use crate::peer_map::PeerMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerState {
     pub(crate) is_connected: bool,
-    /// The session ID of the stream on which the peer sends us sync reports.
+    /// The ID of the inbound stream on which the peer reports its ceremony step to this node. A newer stream has a higher ID.
     pub(crate) reports: Option<u64>,
-    /// The session ID of the stream on which we report our ceremony step to the peer (the sync protocol), and receive the peer's responses.
+    /// The ID of the outbound stream on which the peer last responded to this node's ceremony step reports.
     pub(crate) responses: Option<u64>,
-    /// Whether the peer's last report was for this ceremony.
+    /// Whether the peer was accepted as a participant, because its latest step report matched this ceremony.
     pub(crate) is_admitted: bool,
     /// The ceremony step that the peer last reported.
     pub(crate) step: u64,
@@ -50,7 +50,7 @@ impl PeerState {
         self.rejection.get_or_insert_with(|| why.to_owned());
     }
 
-    /// Whether the peer no longer needs this node.
+    /// Whether the peer is done with the ceremony, so that this node need not stay online for it.
     pub(crate) fn has_finished(&self, is_failed: bool) -> bool {
         if is_failed {
             self.knows_our_abort || self.reports.is_none()

@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 1000;
 
-/// Channels on which peers open streams.
+/// The kinds of ceremony message that peers send on inbound streams.
 const OPENED: [Channel; 8] = [
     Channel::Endorse,
     Channel::Announcement,

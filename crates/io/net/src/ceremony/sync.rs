@@ -24,7 +24,7 @@ pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/charon/dkg/syn
 
 /// Maximum size of a sync message, in bytes. Honest ones have a few hundred.
 const MAX_MESSAGE: usize = 64 << 10;
-/// Maximum lengths of an error message and a nickname, in characters.
+/// The maximum length of an error message, in characters. `NICKNAME` is the same limit for a nickname.
 const ERROR: usize = 512;
 const NICKNAME: usize = 32;
 

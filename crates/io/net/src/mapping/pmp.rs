@@ -94,8 +94,8 @@ impl Pmp {
         })
     }
 
-    /// Checks with a read-only request whether the router still has the mapping. The request is built here, because `crab_nat` does not
-    /// expose the router's clock for it.
+    /// Checks with a read-only request whether the router still has the mapping. The check needs the router's timestamp from the response,
+    /// which `crab_nat` does not expose, so the request is built by hand.
     pub(super) async fn still_has(self, gateway: Gateway, lease: &Lease) -> bool {
         // NAT-PMP's external address request or PCP's ANNOUNCE, each with the offset of the clock in its response.
         let (request, clock_at) = match self {

@@ -41,8 +41,8 @@ impl Driver {
         sightings::public_ip(&self.sightings())
     }
 
-    /// Updates the set of announced addresses. Left to itself, libp2p would also announce relayed addresses, which peers do not need and a
-    /// relay could multiply.
+    /// Updates the addresses that this node announces to its peers. By default, libp2p would also announce relayed addresses. Peers do not
+    /// need those, and a relay could add any number of them.
     pub(super) fn announce_addresses(&mut self) {
         let listening: Vec<Multiaddr> =
             self.swarm.listeners().filter(|address| !is_circuit(address)).cloned().collect();
@@ -74,8 +74,8 @@ impl Driver {
         }
     }
 
-    /// Removes from `listening` the public addresses that this machine's outgoing traffic does not reveal, unless the operator configured
-    /// them. Announcing such an address would expose a home IP address that a VPN hides.
+    /// Removes the hidden public addresses from `listening`. An address is hidden if it is neither the source of this machine's outgoing
+    /// traffic nor configured by the operator. Announcing it would expose a home IP address behind a VPN.
     fn without_hidden(&mut self, mut listening: Vec<Multiaddr>) -> Vec<Multiaddr> {
         if !listening.iter().any(is_public) {
             return listening;

@@ -16,8 +16,8 @@ use crate::streams::Inbound;
 use crate::subprotocol::{MAX_GUESTS, MAX_SUBPROTOCOLS, Opening, Request};
 use crate::visitors::Visitors;
 
-/// How long a guest stays connected after its last subprotocol closes. This node may be the first to leave a ceremony, while still relaying
-/// the guest's final messages to the others.
+/// How long to stay connected to a guest, which is a peer from outside the cluster, after its last side channel closes. This node may leave
+/// a ceremony first, but still has to relay the guest's final messages to the others.
 const LINGER: Duration = Duration::from_secs(2);
 
 impl Driver {
@@ -102,8 +102,8 @@ impl Driver {
         }
     }
 
-    /// Disconnects each guest (a peer from outside the cluster) whose last subprotocol closed at least `LINGER` ago. A subprotocol is a
-    /// side channel, and is all that a guest may use.
+    /// Disconnects the guests whose last side channel closed at least `LINGER` ago. A guest is a peer from outside the cluster that is
+    /// connected only for side channels, such as a key ceremony's.
     pub(super) fn remove_guests(&mut self) {
         let now = Instant::now();
         for (peer, _) in self.departures.extract_if(.., |_, due| *due <= now).collect::<Vec<_>>() {

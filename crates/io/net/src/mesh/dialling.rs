@@ -15,8 +15,8 @@ use super::driver::{AVOID_FOR, Dial, DialRoute, Driver, HEAD_START};
 use super::links::Route;
 use crate::address::{Transport, is_circuit, transport_of};
 
-/// During `Limits::eager_start`, how long a pending TCP dial blocks the next one. One unresponsive address makes a dial last until its
-/// timeout.
+/// How long to wait for a pending TCP dial before dialling the same peer again, during the fast redials after startup
+/// (`Limits::eager_start`). Otherwise one unresponsive address would block redials until the dial times out.
 const EAGER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Maximum concurrent dials per peer and route. Beyond that, a new address has to wait.

@@ -53,16 +53,16 @@ pub(crate) struct Driver {
     /// Optional extra listen addresses whose port was in use, and which are retried for a while.
     busy: Vec<Multiaddr>,
     started: Instant,
-    /// The redial schedules for direct connections, one per transport.
+    /// The redial schedule for direct TCP connections. `quic` is the same for QUIC.
     pub(super) tcp: Redial<PeerIndex>,
     pub(super) quic: Redial<PeerIndex>,
     /// The schedule of relayed dials to peers that have no connection at all.
     pub(super) circuits: Redial<PeerIndex>,
-    /// The schedule of dials through a second relay, to peers that are connected through only one.
+    /// The dial schedule for backup connections. A peer that is connected only through one relay is also dialled through a second relay.
     pub(super) spares: Redial<PeerIndex>,
     /// The peer dials in progress.
     pub(super) dials: BTreeMap<ConnectionId, Dial>,
-    /// The end of [`Limits::eager_start`].
+    /// When the period of fast redials after startup ends. See [`Limits::eager_start`].
     eager_until: Instant,
     pub(super) relays: Relays,
     relay_responses: Queries,
@@ -414,7 +414,8 @@ impl Driver {
         metrics::Peer { peer: self.members.name(peer).to_owned() }
     }
 
-    /// Chooses the connection for the peer's messages, and starts a new session if earlier messages may have been lost.
+    /// Chooses the connection on which to send messages to the peer. If earlier messages may have been lost, also assigns the peer a new
+    /// session number, which makes senders retry.
     pub(super) fn choose_connection(&mut self, peer: PeerIndex) {
         let Some(id) = self.members.id(peer) else { return };
         let Some(links) = self.connections.get_mut(&peer) else { return };
@@ -489,7 +490,7 @@ impl Driver {
         }
     }
 
-    /// Called when a ping or a message shows that the peer's chosen connection works.
+    /// Called when a ping or a message shows that the connection used for sending to the peer works.
     fn on_sign_of_life(&mut self, id: &PeerId, peer: PeerIndex) {
         self.metrics_of(peer).signs_of_life.get_or_create(&self.label(peer)).inc();
         self.close_replaced_circuits(id, peer);

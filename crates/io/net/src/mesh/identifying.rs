@@ -11,8 +11,8 @@ use super::driver::{AVOID_FOR, Driver};
 use super::sightings::Sighting;
 use crate::config::{Purpose, announced_shares};
 
-/// How long to stop dialling a peer's address during `Limits::eager_start`, after the wrong process of that operator responded there, such
-/// as a key ceremony. The time is short because the operator's node is about to take over that address.
+/// How long to stop dialling an address that led to the wrong process with the peer's ID, such as a key ceremony. Applies just after
+/// startup (`Limits::eager_start`). It is short because the peer's node is about to take over that address.
 const EAGER_AVOID_FOR: Duration = Duration::from_millis(200);
 
 impl Driver {
@@ -53,11 +53,11 @@ impl Driver {
         }
     }
 
-    /// Handles a connection to a process that has the peer's identity key but a different `Purpose`, such as a key ceremony. That process
-    /// must not be treated as a cluster member.
+    /// Handles a connection that reached the wrong process with the peer's ID, such as a key ceremony instead of a node. That process must
+    /// not be treated as a cluster member.
     ///
-    /// If the process is a node with another generation of key shares, the connection is kept for the recovery protocol only (a recovery
-    /// link). Otherwise the connection is closed.
+    /// The connection is closed, unless the process is a node with older or newer key shares. Then it stays open for the recovery protocol
+    /// only, so that the outdated node can learn that its shares have expired.
     fn on_other_program(
         &mut self,
         peer: PeerIndex,
@@ -84,8 +84,8 @@ impl Driver {
         }
     }
 
-    /// Stops dialling this connection's address for a while, because it led to the wrong process of the peer's operator. The right process,
-    /// which has the same `Purpose` as this host, may be listening at another address.
+    /// Stops dialling this connection's address for a while, because it led to the wrong process with the peer's ID, such as a key ceremony
+    /// instead of a node. The right process may be listening at another address.
     fn avoid_other_program(&mut self, peer: PeerIndex, connection: ConnectionId) {
         let address =
             self.links_of(peer).find(|link| link.id == connection && link.is_dialled && !link.is_relayed());

@@ -62,7 +62,7 @@ pub(super) struct Link {
     /// True once the peer's identify message has shown that the remote host has a compatible `Purpose`. For example, both hosts run the
     /// same cluster, or both run a key ceremony.
     pub(super) is_identified: bool,
-    /// True if messages of the current session may be in flight on this connection.
+    /// True if messages to the peer may be in flight on this connection. Only messages sent under the peer's current session number count.
     is_used: bool,
 }
 
@@ -110,8 +110,8 @@ impl Link {
         }
     }
 
-    /// Marks a connection whose pings are suspended, so that pinging resumes. Resets `last_alive` to the last successful ping, so messages
-    /// received after that ping no longer prove that the connection works.
+    /// Marks the connection for pinging again, if its pings were suspended. Also resets `last_alive` to the last successful ping, because
+    /// the messages received since then are not trusted as proof that the connection works.
     fn doubt(&mut self) {
         if let Pinging::Held(since) = self.pinging {
             (self.last_alive, self.pinging) = (Some(since), Pinging::Doubted);
@@ -125,14 +125,14 @@ impl Link {
     }
 }
 
-/// A connection to a peer's node that has different key shares. It serves only the recovery protocol, and carries no cluster messages.
+/// A connection to a peer whose key shares are older or newer than this node's. It serves only the recovery protocol, and carries no
+/// cluster messages.
 pub(super) struct RecoveryLink {
     pub(super) connection: ConnectionId,
     /// The hash prefix of the key shares that the remote node announced.
     pub(super) shares: [u8; 8],
     pub(super) since: Instant,
-    /// A number that is unique to this connection. Subprotocols see it as the peer's session number, so they notice when another connection
-    /// replaces this one.
+    /// A number that is unique to this connection. The users of side channels watch it to notice when another connection replaces this one.
     pub(super) session: u64,
 }
 
@@ -147,7 +147,8 @@ pub(super) struct Links {
     session: Option<Instant>,
 }
 
-/// The reason for starting a new session with a peer. Senders then retry, and the engine resends what is still needed.
+/// Why a peer gets a new session number. A new number signals that earlier messages to the peer may be lost, so the sending tasks retry,
+/// and the engine resends what is still needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NewSession {
     /// The peer has connected, and may have restarted.
@@ -177,15 +178,16 @@ impl Links {
         Some(link)
     }
 
-    /// Handles a connection that turned out to lead to a different node than expected. If streams to the peer may be open on that
-    /// connection, ends the session with the peer, so that senders retry in a new session.
+    /// Handles a connection that turned out to lead to the wrong node. If streams to the peer may be open on that connection, forces a new
+    /// session number for the peer, which makes senders retry their messages.
     pub(super) fn distrust(&mut self, id: ConnectionId) {
         if self.all.iter().any(|link| link.id == id && link.is_used) {
             self.end_session();
         }
     }
 
-    /// Ends the current session, so that the next call to `choose` starts a new one.
+    /// Makes the next call to `choose` start a new session with the peer. A new session makes senders retry messages that may have been
+    /// lost.
     pub(super) fn end_session(&mut self) {
         self.session = None;
     }
@@ -230,11 +232,11 @@ impl Links {
         new_session
     }
 
-    /// Suspends pings while the peer's messages show that it is alive, and returns the connections whose ping pace must change. `arrivals`
-    /// has the time of the latest new message on each connection.
+    /// Suspends or resumes pings on the peer's connections, and returns the connections that must change. `arrivals` has the time of the
+    /// latest new message on each connection.
     ///
-    /// A Phalanx peer sends a status message every second. As soon as a status is overdue, pings resume on all connections to that peer. So
-    /// by the time a dead connection's ping is overdue, a working spare connection has already responded and can take over.
+    /// A Phalanx peer sends a status message every second, and no pings are needed while these arrive. Once one is overdue, all connections
+    /// are pinged. So a working spare has already responded by the time a dead connection's ping is overdue.
     pub(super) fn pace_pings(
         &mut self,
         arrivals: &BTreeMap<ConnectionId, Arrivals>,
@@ -283,9 +285,9 @@ impl Links {
 
     /// Records when the latest message arrived on each connection.
     ///
-    /// If the peer stops sending on the connection that this node uses and switches to another, the peer has found the first one broken in
-    /// one direction. A proxy can hide such a failure from TCP. Earlier messages then prove nothing, so every connection except the peer's
-    /// new one must be confirmed by pings again.
+    /// If the peer's messages move away from the connection that this node sends on, the peer has found that connection broken in one
+    /// direction. A proxy can hide such a failure from TCP. So incoming messages alone do not prove that a connection works, and all
+    /// connections except the peer's new one are pinged again.
     fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Arrivals>) {
         let before = self.current_receiver().filter(|link| link.is_used).map(|link| link.id);
         for link in &mut self.all {

@@ -39,7 +39,7 @@ impl Members {
         self.guests.contains_key(&peer)
     }
 
-    /// The other peers, and the guests.
+    /// Returns the other cluster members, and the peers from outside the cluster that are admitted to a side channel (guests).
     pub(super) fn all(&self) -> Vec<PeerIndex> {
         self.peers.others().chain(self.guests.keys().copied()).collect()
     }
@@ -48,7 +48,7 @@ impl Members {
         self.guests.iter().map(|(peer, id)| (*peer, *id))
     }
 
-    /// Returns the unused indices, which are available for new guests.
+    /// Returns the unused `PeerIndex` values, which can be assigned to peers from outside the cluster (guests).
     pub(super) fn free(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         (0..=u8::MAX).rev().map(PeerIndex).filter(|peer| self.id(*peer).is_none())
     }

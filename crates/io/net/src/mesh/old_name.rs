@@ -1,8 +1,8 @@
-//! Support for a Charon protocol name that has no leading slash. Up to v1.11.0-rc1, the priority protocol has no other name, and libp2p
-//! only accepts names that start with a slash.
+//! Supports the old name of Charon's priority protocol, `charon/priority/2.0.0`, which libp2p rejects because it has no leading slash.
+//! Charon up to v1.11.0-rc1 has no other name for that protocol.
 //!
-//! Inside Phalanx, a slash replaces the name's first letter. The byte is swapped between libp2p and the multiplexer. In both directions, a
-//! stream starts with the same header line followed by a protocol name, so the byte is at a fixed offset.
+//! A wrapper around the multiplexer rewrites the name's first byte: libp2p sees `/`, and the wire has `c`. In both directions, a stream
+//! starts with the same header line followed by a protocol name, so that byte is at a fixed offset.
 //!
 //! **When this file can go.** Charon v1.11.0-rc2 is the first release that also has the name with a slash, and prefers it. Once Phalanx
 //! drops support for v1.11.0-rc1 and earlier, which includes all of v1.10, remove the renaming together with `OLD_PRIORITIES`
@@ -25,20 +25,20 @@ use crate::multiplexer::{Connection, Window, Yamux};
 /// The offset of a protocol name's first byte in a stream. It follows `/multistream/1.0.0`, a line feed, and the length prefixes of that
 /// line and of the name.
 const PLACE: usize = 21;
-/// The first byte, on the wire, of the old name of Charon's priority protocol. libp2p requires a leading slash, so Phalanx replaces this
-/// byte with a slash internally.
+/// The first byte of `charon/priority/2.0.0`, the old name of Charon's priority protocol. libp2p rejects names without a leading slash, so
+/// it is shown a `/` in place of this byte.
 const LETTER: u8 = b'c';
 
 /// A Yamux upgrade that translates Charon's old protocol name in every stream, and batches outgoing frames.
 #[derive(Clone)]
 pub(super) struct Multiplexer(pub(super) Yamux);
 
-/// A multiplexed connection that rewrites the old name of Charon's priority protocol in every stream. That name has no leading slash, which
-/// libp2p requires. So its first byte is a slash inside Phalanx, and the original letter on the wire.
+/// A multiplexed connection that supports the protocol name `charon/priority/2.0.0`, which lacks the leading slash that libp2p requires. In
+/// every stream, libp2p sees a `/` where the wire has the name's first letter.
 pub(super) struct Muxer<M> {
     inner: M,
-    /// For a QUIC connection, the part of the peer's quota of unread bytes that is reserved for the receive window. The whole window is
-    /// reserved up front, because QUIC's unread bytes are not counted as they arrive.
+    /// For a QUIC connection, a reservation that charges the whole receive window to the peer's quota of unread bytes. It is made up front,
+    /// because QUIC's bytes are not counted as they arrive.
     _window: Option<Window>,
 }
 
@@ -52,7 +52,8 @@ impl<M> Muxer<M> {
     }
 }
 
-/// A stream that translates Charon's old protocol name during protocol negotiation.
+/// A stream that rewrites the protocol name `charon/priority/2.0.0` during negotiation. libp2p requires a leading slash, so it sees a `/`
+/// in place of the first letter.
 pub(super) struct Substream<S> {
     inner: S,
     /// The number of bytes read so far. Counting stops after offset `PLACE`, where the protocol name begins. `written` does the same for

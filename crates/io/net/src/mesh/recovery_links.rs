@@ -1,7 +1,8 @@
-//! The part of the [`Driver`] that keeps connections to nodes with different key shares (docs/protocol/recovery.md).
+//! The part of the [`Driver`] that keeps *recovery links*: connections to nodes whose key shares are older or newer than this node's
+//! (docs/protocol/recovery.md).
 //!
-//! Such a *recovery link* carries no duty messages. But one of the two nodes has expired key shares and needs to learn that, and this
-//! connection may be the only one that their routers allow.
+//! A recovery link carries no duty messages. It lets the outdated node learn that its key shares have expired. Either side may need the
+//! link, because NAT may prevent dialling in the other direction.
 
 use std::time::Duration;
 
@@ -16,8 +17,8 @@ use super::links::RecoveryLink;
 /// transfer a cluster lock with 10,000 validators.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Maximum lifetime of a recovery link (a connection to a node with another generation of key shares) while the peer also has a regular
-/// connection. The operator then runs two nodes with one peer ID. The time is short because libp2p's relay could pick the wrong connection.
+/// Maximum lifetime of a connection to a peer's second node, which has the same peer ID but older or newer key shares. Applies while the
+/// peer's regular node is connected too. It is short because libp2p's relay could pick the wrong one of the two connections.
 const LONGEST_BESIDE_PEER: Duration = Duration::from_secs(10);
 
 impl Driver {
@@ -45,7 +46,7 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Closes this connection if it is a recovery link, which is a connection to a node with another generation of key shares.
+    /// Closes this connection if it is a recovery link, meaning that the remote node's key shares are older or newer than this node's.
     pub(super) fn close_recovery_link(&mut self, peer: PeerIndex, connection: ConnectionId) {
         if !self.is_recovery_link(peer, connection) {
             return;
@@ -58,9 +59,10 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Records that a peer announced a different key share hash from this node's. An operator may run nodes with old and new shares side by
-    /// side. If the node with matching shares is connected too, it still counts as the cluster member, and the other node is recorded in
-    /// `OtherShares::beside`.
+    /// Records that a peer announced a key share hash different from this node's.
+    ///
+    /// An operator may run two nodes at once, with old and new shares. If the one with this node's hash is connected too, the peer still
+    /// counts as a cluster member, and the differing hash goes into `OtherShares::beside`.
     pub(super) fn note_other_shares(&self, peer: PeerIndex, shares: [u8; 8]) {
         let is_peer_here = self.links_of(peer).any(|link| link.is_identified);
         self.to_host.other_shares.send_if_modified(|other| {
@@ -69,8 +71,8 @@ impl Driver {
         });
     }
 
-    /// Closes the recovery links (connections to nodes with another generation of key shares) that have reached their time limit. Also
-    /// records each peer that still has such a link, but no longer has a regular connection.
+    /// Closes the recovery links that have reached their time limit. These are connections to nodes whose key shares are older or newer
+    /// than this node's. Also refreshes `OtherShares` for each linked peer, because the peer's regular connection may have closed.
     pub(super) fn expire_recovery_links(&mut self) {
         let mut ended = Vec::new();
         for (peer, recovery_links) in &self.recovery_links {
@@ -86,8 +88,8 @@ impl Driver {
         }
     }
 
-    /// Returns the peer's oldest recovery link, which is a connection to a node with another generation of key shares. Subprotocols that
-    /// allow recovery links open their streams on this one.
+    /// Returns the oldest connection on which the peer announced key shares that are older or newer than this node's. Side channels that
+    /// allow such connections open their streams on this one.
     pub(super) fn recovery_link_to(&self, peer: PeerIndex) -> Option<&RecoveryLink> {
         self.recovery_links.get(&peer)?.first()
     }

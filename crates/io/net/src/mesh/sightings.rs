@@ -1,7 +1,7 @@
 //! Infers this node's addresses behind its NAT from the addresses that peers and relays observe.
 //!
-//! Each peer and relay gets one vote, and only public addresses count. So a liar adds at most two addresses, displaces no configured one,
-//! and cannot make anyone dial into a private network.
+//! Each peer and relay gets one vote, so a liar can add at most one TCP and one QUIC address. Configured addresses are never displaced.
+//! Only public addresses count, so a liar cannot make anyone dial into a private network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -33,8 +33,9 @@ impl Sighting {
     }
 }
 
-/// Returns the addresses at which others may reach the listening sockets, most often observed first. Only each observer's first sighting
-/// counts. If no external port was observed, the router is assumed to preserve the internal one, as most do.
+/// Returns the likely public addresses of the `listening` sockets, the most often reported first. `sightings` holds the addresses at which
+/// peers and relays see this node, and only the first IP address from each of them counts. If no external port was reported, assumes that
+/// the router preserves the internal port, as most do.
 pub(super) fn addresses(
     sightings: &[(PeerId, Sighting)],
     listening: &[(Transport, SocketAddr)],

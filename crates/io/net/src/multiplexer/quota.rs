@@ -53,7 +53,8 @@ struct Account {
     /// The total of all streams' unread bytes and all reserved receive windows.
     held: usize,
     windows: usize,
-    /// The peer to name in the warning about an exceeded quota. `None` once that has been logged.
+    /// The peer's ID, for logging a warning when the peer exceeds its quota. Set to `None` afterwards, so that the warning is logged only
+    /// once.
     to_name: Option<PeerId>,
     /// The counter for stream and connection keys. Yamux stream IDs cannot serve as keys, because a peer can reuse them.
     next_key: u64,
@@ -79,8 +80,8 @@ struct Link {
     keys: BTreeMap<u32, u64>,
     /// Streams that were dropped or reset locally. The multiplexer keeps buffering their data until it can send their closing frame.
     ended: Vec<u64>,
-    /// The data length of the frame that has just opened an inbound stream. The length is kept here until `Share::open` starts tracking
-    /// that stream.
+    /// The number of data bytes in the frame that has just opened an inbound stream. The stream is not tracked yet, so the count waits here
+    /// until `Share::open` registers the stream.
     opening: usize,
     /// True if the last write to the socket would have blocked.
     is_blocked: bool,
@@ -140,7 +141,8 @@ impl Account {
         self.release(stream.bytes);
     }
 
-    /// Resets the stream with the most unread bytes, unless at least that much is about to be freed anyway.
+    /// Resets the open stream with the most unread bytes. Does nothing if the streams that have already ended hold at least as many bytes,
+    /// because those will be freed soon.
     fn make_room(&mut self) {
         let ended: usize =
             self.streams.values().filter(|stream| stream.slot.is_none()).map(|stream| stream.bytes).sum();
@@ -276,8 +278,10 @@ impl Share {
         self.with_link(|link| link.is_blocked = is_blocked);
     }
 
-    /// Runs `work`, which polls the multiplexer. If `work` returns `Pending` and no socket write is blocked, the multiplexer has released
-    /// the streams that were dropped or reset before this call. Their bytes then stop counting against the peer's quota.
+    /// Runs `work`, which polls the multiplexer. Then frees the quota of the streams that were dropped or reset before this call.
+    ///
+    /// The quota is freed only if `work` returns `Pending` and no socket write is blocked. Otherwise the multiplexer may still be buffering
+    /// those streams' data.
     pub(super) fn during<T>(&self, work: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let ended = self.with_link(|link| link.ended.len());
         let result = work();

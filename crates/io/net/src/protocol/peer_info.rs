@@ -78,8 +78,9 @@ impl LocalPeerInfo {
     }
 }
 
-/// Returns the timestamp for this node's next report. Peers order reports by timestamp, so two must differ even on a coarse clock. If the
-/// clock is set back, the timestamp follows it, because peers also compare it with their own clocks.
+/// Returns the timestamp for this node's next peer info report. Peers order reports by timestamp, so the result is bumped past
+/// `previous_ns` if a coarse clock has not advanced. If the clock was set back, returns `now_ns` unchanged, because peers also compare the
+/// timestamp with their own clocks.
 fn next_timestamp(previous_ns: i64, now_ns: i64) -> i64 {
     const MAX_ADJUSTMENT_NS: i64 = 1_000_000;
     if (0..MAX_ADJUSTMENT_NS).contains(&(previous_ns - now_ns)) { previous_ns + 1 } else { now_ns }
@@ -103,8 +104,8 @@ pub(crate) async fn respond(local_info: &LocalPeerInfo, stream: &mut Stream) {
     let _ = local_info.now().write(stream).await;
 }
 
-/// Forwards the peer information in a request to the node, because peers use requests to announce a change in their ability to sign.
-/// Requests from other software are ignored, whatever they contain.
+/// Handles a peer info request, which also contains the sender's own peer info, and forwards that info to the node. A Phalanx peer sends
+/// such a request when its ability to sign changes. Requests from other software are ignored, whatever they contain.
 pub(crate) async fn receive_announcement(
     decoder: &Decoder,
     peer: PeerIndex,
@@ -124,7 +125,7 @@ pub(crate) struct PeerInfoClient {
     pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) local_info: LocalPeerInfo,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Notified when the node needs fresh information.
+    /// Notified to exchange peer info with the connected peers immediately, instead of at the next interval.
     pub(crate) refresh_peer_info: Arc<Notify>,
     pub(crate) shutdown: CancellationToken,
 }

@@ -27,10 +27,12 @@ use crate::peer_map::peer_id;
 /// The latest minor version of Charon's protocol suite that this node supports. It supports all earlier ones too.
 const LATEST_MINOR_VERSION: u32 = 11;
 
-/// How many priority messages are kept per peer. A peer sends new priorities once per epoch.
+/// How many of each peer's priority protocol messages are kept. A peer sends one per epoch, listing its preferred versions, protocols and
+/// proposal types.
 const KEPT: usize = 2;
 
-/// The state of Charon's priority protocol: this node's priorities, and those received from peers.
+/// The state of Charon's priority protocol, in which nodes exchange their preferred versions, protocols and proposal types. Holds this
+/// node's lists and those received from peers.
 pub(crate) struct Exchange {
     key: NodeKey,
     peer_id: String,
@@ -78,14 +80,14 @@ impl Exchange {
         self.arrived.notify_waiters();
     }
 
-    /// The priorities that peers have sent for the slot.
+    /// Returns the preference lists (versions, protocols and proposal types) that peers have sent for the slot.
     fn of(&self, slot: Slot) -> Vec<SignedPriorities> {
         let received = self.received();
         let of_slot = received.values().flatten().filter(|received| received.preferences.duty.slot == slot);
         of_slot.cloned().collect()
     }
 
-    /// Keeps a peer's priorities, and responds with this node's for the same slot.
+    /// Stores a peer's preference lists (versions, protocols and proposal types), and responds with this node's lists for the same slot.
     pub(crate) async fn receive(
         &self,
         decoder: &Decoder,
@@ -104,8 +106,8 @@ impl Exchange {
         Ok(())
     }
 
-    /// Sends this node's priorities for the slot to all peers. Returns them together with the priorities of the peers that respond
-    /// within `max_wait`.
+    /// Sends this node's preference lists (versions, protocols and proposal types) for the slot to all peers. Returns this node's lists and
+    /// those of the peers that respond within `max_wait`.
     pub(crate) async fn with(
         &self,
         peers: &BTreeMap<PeerIndex, Requester>,

@@ -34,7 +34,7 @@ pub(crate) struct Handler {
     inbound_timeout: Duration,
     /// Timeout for an outbound stream to negotiate its protocol.
     outbound_timeout: Duration,
-    /// Stream requests that have not been passed to the connection yet. It takes one per poll.
+    /// Stream requests that have not been passed to the libp2p connection yet. Each poll of the handler passes on one request.
     requests: VecDeque<OpenRequest>,
     waker: Option<Waker>,
 }

@@ -20,16 +20,18 @@ use super::{Control, Inbound, OpenError, Slot};
 pub(super) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/lane/1");
 
 const ACCEPTED: u8 = 0;
-/// The status byte for a subprotocol that is not open, or that does not include this protocol or peer.
+/// The status byte that rejects an inbound stream as unknown. Either the requested side channel is not open, or it does not allow this
+/// protocol or this peer.
 const UNKNOWN: u8 = 1;
 const BUSY: u8 = 2;
 
-/// Maximum inbound streams per peer in one subprotocol. A ceremony uses up to 32 for validators, and a dozen others.
+/// Maximum inbound streams per peer in one side channel. A key ceremony uses up to 32 parallel streams for per-validator messages, and a
+/// dozen for other messages.
 const SLOTS_PER_SUBPROTOCOL: usize = 48;
 /// Maximum inbound streams per peer across all subprotocols. Together with the duty streams, this stays below a QUIC connection's limit of
 /// 256.
 const SLOTS_PER_PEER: usize = 104;
-/// Maximum outbound streams per subprotocol and peer that are waiting for the peer's status byte.
+/// Maximum outbound streams per side channel and peer that the peer has not yet accepted or rejected.
 const OPENING: usize = 16;
 
 /// The open subprotocols of a host. Clones share them.

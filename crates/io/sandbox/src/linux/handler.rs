@@ -268,10 +268,10 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     rustix::io::dup3(&connected, socket, if closes_on_exec { DupFlags::CLOEXEC } else { DupFlags::empty() })
 }
 
-/// Repeats a trapped `connect` to an IP address. Leaves `errno` unchanged.
+/// Repeats a trapped `connect` to an IP address, with a shorter address length. Leaves `errno` unchanged.
 ///
-/// The seccomp filter traps every `connect` with a long address. But some callers pass an IP address in an oversized buffer, such as a
-/// `sockaddr_storage`. This function drops the unused bytes of that buffer, so that the filter allows the call.
+/// The seccomp filter recognises Unix sockets by their address length, so it traps any address longer than `sockaddr_in6`. That also
+/// catches an IP address in an oversized buffer, such as a `sockaddr_storage`. Without the unused bytes, the filter allows the call.
 fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Errno> {
     let length = address.len().min(INTERNET_ADDRESS_BYTES as usize) as libc::socklen_t;
     // SAFETY: `address` has at least `length` bytes, and `errno` belongs to this thread.

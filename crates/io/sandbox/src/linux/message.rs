@@ -23,7 +23,7 @@ pub(super) const DELETE: u32 = 2;
 pub(super) const RENAME: u32 = 3;
 /// Creates a directory. The first argument is the mode.
 pub(super) const MAKE_DIRECTORY: u32 = 4;
-/// Changes the mode of the attached file to the first argument.
+/// The broker operation for `fchmod`. The request carries the file descriptor, and its first argument is the new mode.
 pub(super) const SET_MODE: u32 = 5;
 /// Changes the owner of the attached file, or of the path if no file is attached. The arguments are the user and the group.
 pub(super) const SET_OWNER: u32 = 6;

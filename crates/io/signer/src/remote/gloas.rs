@@ -27,12 +27,12 @@ const NOBODY: PublicKeyBytes = infinity_key();
 /// The timeout for each probe request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The size to which the probe pads its payload request. A real payload is sent to the signer in full, and its JSON is twice its binary
-/// size.
+/// The padding, in bytes, of the test request that checks whether a remote signer accepts Gloas execution payloads. A real payload is sent
+/// to the signer in full, and its JSON is twice its binary size.
 const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
 
-/// How long a successful request size test stays valid. The probe for Gloas support pads one request to the size of a real payload. After
-/// the signer has accepted that request, probes omit the padding for this long.
+/// How long to skip the request size test after a remote signer has passed it. The test sends a request that is padded to the size of a
+/// real Gloas execution payload.
 const SIZE_COUNTS: Duration = Duration::from_secs(3_600);
 
 /// What is known of a signer's support for Gloas.
@@ -59,7 +59,7 @@ pub(super) struct Experience {
     responses: BTreeMap<&'static str, GloasSupport>,
     /// When the signer last accepted a probe request that was padded to the size of a real execution payload.
     took_padding_at: Option<Instant>,
-    /// The message kinds whose latest real request was signed.
+    /// The Gloas message kinds for which the signer signed the latest request. Only requests for duties count, not test requests.
     signed: BTreeSet<&'static str>,
     /// True if a probe (a set of test requests) has found that the signer supports Gloas, and the signer has not rejected a probe's
     /// requests since.
@@ -87,7 +87,8 @@ impl Experience {
         self.responses.insert(kind, shown);
     }
 
-    /// Corrects a probe's result. Real signatures prove support even if the signer rejects the probe's key or its dummy messages.
+    /// Combines `probed`, the result of the test requests for Gloas support, with what the signer has signed for duties. Those signatures
+    /// prove support even if the signer rejects the test key or the dummy messages.
     fn weigh(&mut self, probed: GloasSupport) -> GloasSupport {
         let is_rejected = matches!(
             probed,
@@ -116,7 +117,8 @@ impl RemoteSigner {
         self.gloas.lock().weigh(tested)
     }
 
-    /// Returns the outcome of the latest real request of each kind since the previous call.
+    /// Returns, for each Gloas message kind, the outcome of the latest signing request since the previous call. Test requests are not
+    /// included.
     pub fn take_gloas_responses(&self) -> BTreeMap<&'static str, GloasSupport> {
         std::mem::take(&mut self.gloas.lock().responses)
     }
@@ -146,7 +148,8 @@ impl RemoteSigner {
         self.test_size(payload.to_json()).await
     }
 
-    /// Resends a sample, padded to the size of a real request. The padding is whitespace, so neither side has to hash it.
+    /// Tests the signer's request size limit by resending the test request `json`, padded to the size of a real payload. The padding is
+    /// trailing whitespace, which is not part of the message and so is never hashed.
     async fn test_size(&self, mut json: Vec<u8>) -> GloasSupport {
         if self.gloas.lock().took_padding_at.is_some_and(|time| time.elapsed() < SIZE_COUNTS) {
             return GloasSupport::Complete;

@@ -1,4 +1,4 @@
-//! Retries lost or temporarily failing requests for one signature from one signer.
+//! Retries a signature request to one signer, if the request is lost or fails temporarily.
 //!
 //! [`retry`] defines the policy. Only the identical message is requested again, which is never slashable.
 
@@ -66,7 +66,8 @@ impl WatchedSigner {
         self.health.lock().rests_until.is_some_and(|end| Instant::now() < end)
     }
 
-    /// Requests a signature for the order's only message, and retries until it is signed, an error is permanent, or the deadline passes.
+    /// Requests a signature for the single message in `order`. Retries until the message is signed, an error is permanent, or the deadline
+    /// passes.
     pub(super) async fn sign_with_retries(
         &self,
         order: &SigningOrder,

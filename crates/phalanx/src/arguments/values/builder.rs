@@ -87,8 +87,8 @@ impl NamedBuilder {
     }
 }
 
-/// Returns the reason if a builder's URL is most likely a mistake. A suggestion with such a URL is rejected. A setting only causes a
-/// warning, so that the node still starts.
+/// Returns the reason if a builder's URL is most likely a mistake. `phalanx suggest` rejects such a URL. In the node's own configuration it
+/// only causes a warning, so that the node still starts.
 pub(crate) fn builder_address_mistake(url: &Url) -> Option<&'static str> {
     if has_several_addresses(url.as_str()) {
         return Some(SEVERAL_ADDRESSES);

@@ -78,7 +78,7 @@ impl FromStr for IndexOrAll {
     }
 }
 
-/// Strips any of `words`, and a `#`, from the start of `text`. Messages put such labels before a number.
+/// Strips any of `words`, and a `#`, from the start of `text`. Phalanx's output puts such labels before a number, and users may copy them.
 fn after<'a>(words: &[&str], text: &'a str) -> &'a str {
     let rest = words.iter().find_map(|word| text.strip_prefix(word)).unwrap_or(text);
     rest.trim_start().trim_start_matches('#')

@@ -37,8 +37,8 @@ pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result
     Ok(Review { lines, notes, warnings: new.builders.iter().filter_map(suggestion::cost_of_trust).collect() })
 }
 
-/// Requires builders that share a key to have the same trust limit. A bid identifies only its key, so the highest limit would apply to all
-/// of them, and the review screen would understate it.
+/// Fails if two builders share a key but differ in `trusted_gwei`, the limit on how much of a promised payment counts towards a bid. A bid
+/// identifies only its key, so the higher limit would apply to both builders, and operators would approve more than they are shown.
 fn require_one_trust_for_each_key(list: &BuilderList) -> anyhow::Result<()> {
     for first in &list.builders {
         for second in &list.builders {

@@ -34,8 +34,8 @@ use crate::command::{exit, partials};
 use crate::errors::Help;
 use crate::terminal;
 
-/// The number of leading hex digits that safely identify a suggestion. An attacker cannot compute a second suggestion whose hash starts
-/// with the same digits.
+/// The number of leading hex digits of an ID that safely identify a suggested cluster change. An attacker cannot compute a second change
+/// whose hash starts with the same digits.
 pub(in crate::command) const SAFE_DIGITS: usize = 32;
 
 /// A change that this node has checked and can execute. Includes the text to show to the operator.
@@ -50,8 +50,8 @@ pub(super) struct CheckedChange {
     /// Notes on the consequences of the change.
     notes: Vec<String>,
     warnings: Vec<String>,
-    /// Whether someone could reconstruct the validators' full private keys after the change. That is the case if the threshold drops to 1,
-    /// or if enough old key shares remain with operators who should no longer be able to combine them.
+    /// Whether the change lets someone reconstruct the validators' full private keys. That is the case if the threshold drops to 1, or if a
+    /// group that is not meant to control the validators keeps enough old key shares.
     exposes_whole_keys: bool,
     /// The signer for registrations or exits, if the change needs such signatures.
     signer: Option<ShareSigner>,
@@ -80,7 +80,8 @@ impl CheckedSuggestion<'_> {
         self.checked.word(self.entry.content())
     }
 
-    /// Signs and stores the approval. The caller must have obtained the operator's confirmation.
+    /// Signs and stores this operator's approval of the suggested cluster change. The caller must have obtained the operator's
+    /// confirmation.
     pub(in crate::command) fn commit(mut self) -> anyhow::Result<reconfiguration::Id> {
         self.checked.sign_and_store(&mut self.pending_changes, &self.entry, self.new)?;
         self.pending_changes.warn_unless_running();
@@ -88,7 +89,7 @@ impl CheckedSuggestion<'_> {
     }
 }
 
-/// The confirmation that the operator gave on the command line, with `--yes` and `--number`.
+/// The flags that confirm a cluster change without a prompt: `--yes`, and `--number` for the verification code.
 #[derive(Clone, Copy, Default)]
 pub(super) struct ConsentFlags<'a> {
     pub(super) yes: bool,
@@ -168,7 +169,7 @@ impl CheckedChange {
         })
     }
 
-    /// Checks suggested exits against the chain, and opens the signer for them.
+    /// Checks the suggested exits against the chain, and loads the key share signer that will sign them.
     pub(super) fn of_exits(
         pending_changes: &PendingChanges<'_>,
         approver: &Approver,

@@ -98,7 +98,7 @@ pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
     say_no(&mut pending_changes, &entry, arguments)
 }
 
-/// Withdraws this operator's own suggestion or invitation.
+/// Withdraws a cluster change that this operator suggested, or an unused invitation to a joining operator.
 pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&arguments.node)?;
     let chosen = &arguments.chosen;

@@ -38,18 +38,19 @@ pub(in crate::command) struct Progress<'a> {
 
 /// The next step in collecting a cluster's exit files.
 pub(in crate::command) enum Next<'a> {
-    /// Nothing is left to do. The directory has `held` exit files for this cluster, and no other validator can get one now.
+    /// Nothing is left to do. The directory has `held` exit files for this cluster, and no other validator is currently eligible for one.
     Nothing { held: usize },
-    /// This operator's earlier suggestion is waiting for the other operators. `text` gives the details.
+    /// This operator has already requested the exit files, and the other operators have yet to approve. `text` gives the details.
     Wait { id: Id, text: String },
-    /// This operator has to approve a new suggestion.
+    /// A request for the missing exit files has been drafted, and this operator has to approve it.
     Approve(Box<CheckedSuggestion<'a>>),
 }
 
 /// The warning shown to an operator who has received exit files.
 pub(in crate::command) const KEEP_SAFE: &str = "Nothing was broadcast. Anyone with an exit file can exit that validator, so protect it like a private key.";
 
-/// Suggests exit files, unless they have already been suggested, and waits for them.
+/// Asks the other operators to sign exits, unless such a request is already open. Waits for their signatures, and writes the signed exits
+/// to files.
 pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
     let directory = arguments.directory.display();
     loop {
@@ -112,8 +113,8 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
     }
 }
 
-/// Writes the exit files from this operator's earlier suggestion, if enough other operators have signed. Then drafts a new suggestion for
-/// the validators that still have no exit file.
+/// Writes the exit files that this operator requested earlier, if enough other operators have signed. Then prepares a new request, still to
+/// be approved, for the validators that have no exit file.
 pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Progress<'_>> {
     let flags = &arguments.common;
     let directory = &*arguments.directory;
@@ -175,7 +176,7 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
     Ok(Progress { written, next: Next::Approve(Box::new(proposal)) })
 }
 
-/// Returns the open suggestion for exit files that this operator made on this machine and has not yet collected.
+/// Returns this operator's open request for exit files, if it was made on this machine and its files have not been written yet.
 fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     let is_own = |entry: &&Entry| {
         entry.author == pending_changes.pool().me()
@@ -185,8 +186,8 @@ fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     pending_changes.pool().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
 }
 
-/// Fails if the `earlier` suggestion covers validators outside `wanted`, so that no file is written for a validator that the operator did
-/// not select.
+/// Fails if `earlier`, an open request for exit files, covers validators outside `wanted`. This prevents writing an exit file for a
+/// validator that the operator did not select.
 fn require_same_request(
     pending_changes: &PendingChanges<'_>,
     earlier: &Entry,

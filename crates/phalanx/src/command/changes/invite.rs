@@ -146,7 +146,8 @@ fn waiting(
     Ok(pending)
 }
 
-/// Waits until the node has put its addresses into the invitation.
+/// Waits until the running node has completed the pending invitation for a joining operator, by adding its network addresses. Returns that
+/// invitation.
 fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInvitation> {
     let until = Instant::now() + OPENING;
     loop {
@@ -176,8 +177,8 @@ fn is_alike(one: &reconfiguration::Content, other: &reconfiguration::Content) ->
         && operators.all(|operator| one.removes(operator) == other.removes(operator))
 }
 
-/// Waits until the running node has created the suggestion that adds the joining operator, and returns it. The suggestion must match
-/// `example`, because a compromised node could report any suggestion.
+/// Waits until the running node has created the suggested change that adds the joining operator, and returns it. Fails unless it matches
+/// `example`, the change that the invitation was issued for, because a compromised node could report any change.
 fn joined(
     pending_changes: &mut PendingChanges<'_>,
     pending: &PendingInvitation,

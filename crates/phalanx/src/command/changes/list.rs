@@ -15,7 +15,7 @@ use super::screen;
 use crate::arguments::Changes;
 use crate::terminal;
 
-/// Lists all suggestions for the node's lock, the oldest first.
+/// Lists all changes that have been suggested for the current cluster lock, the oldest first.
 pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     let pending_changes = PendingChanges::open(&arguments.node)?;
     let entries = pending_changes.pool().entries();
@@ -45,10 +45,11 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Computes the verification codes of the open suggestions with a joining operator. `entries` must be sorted oldest first.
+/// Computes the verification codes for open suggestions that add an operator. Operators compare such a code to confirm who is joining.
+/// `entries` must be sorted oldest first.
 ///
-/// Each code takes a third of a second. `phalanx suggest` invites one operator at a time, so only an author's newest such suggestion gets a
-/// code. Otherwise one peer could slow this command down with dozens.
+/// Only each author's newest one gets a code, since `phalanx suggest` invites one operator at a time. A code takes a third of a second, so
+/// a peer could otherwise slow this command down with dozens of suggestions.
 fn numbers(lock: &Lock, entries: &[&Entry]) -> BTreeMap<Id, String> {
     let mut newest = BTreeMap::new();
     for entry in entries {

@@ -1,4 +1,5 @@
-//! Gives commands access to the suggestions stored in the node's files.
+//! Gives commands access to *suggestions*, the cluster changes that operators have proposed for approval. They are stored in the node's
+//! files.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -25,7 +26,7 @@ const ARRIVAL: Duration = Duration::from_secs(5);
 /// The timeout for fetching nicknames from the node. Commands also work without them.
 const NAMES: Duration = Duration::from_secs(3);
 
-/// The interval at which the node's suggestion files are polled.
+/// The interval for polling the files in which the node stores suggested cluster changes.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The minimum number of hex digits that the operator must give of a suggestion ID. The first number is for interactive use, where the
@@ -35,8 +36,8 @@ const DIGITS: (usize, usize) = (4, 8);
 const NOT_RUNNING: &str =
     "Your node is not running, so it cannot send or receive suggestions and approvals. Start the node";
 
-/// Reads the builder list and registrations currently in effect from the node's files. Only the running node knows which validators are
-/// exiting.
+/// Reads the builder list and registrations currently in effect from the node's files. The result lists no exiting validators, because only
+/// the running node knows them.
 fn in_effect(node: &NodeFiles, pool: &SuggestionPool) -> InEffect {
     let mut in_effect = InEffect { builders: store::builders::read(&node.data()), ..InEffect::default() };
 
@@ -139,7 +140,8 @@ impl<'a> PendingChanges<'a> {
         Ok(numbers)
     }
 
-    /// Returns the reason why the node is not currently processing suggestions, or `None` if it is.
+    /// Returns the reason why the node is not currently handling suggested cluster changes, such as that it is not running. Returns `None`
+    /// if it is handling them.
     pub(super) fn absence(&self) -> Option<String> {
         if self.is_node_running() {
             return None;
@@ -153,7 +155,8 @@ impl<'a> PendingChanges<'a> {
         }
     }
 
-    /// Fails if a completed suggestion has already produced the next cluster lock. Nothing may then be suggested or approved for this one.
+    /// Fails if a completed cluster change has already produced the next cluster lock. No more changes may then be suggested or approved
+    /// under the current lock.
     pub(super) fn require_current_lock(&self) -> anyhow::Result<()> {
         let is_made =
             |entry: &&Entry| entry.content().changes_lock() && entry.state(unix_now()) == State::Done;
@@ -179,7 +182,8 @@ impl<'a> PendingChanges<'a> {
         Ok(self.stored.claim(unix_now())?)
     }
 
-    /// Returns the suggestion with the given ID, or else the only one that `fits` the command. `none` is the error message if none fits.
+    /// Returns the suggested cluster change with the ID in `chosen`. Without an ID, returns the only one for which `fits` is true. `none`
+    /// is the error message if there is no match.
     pub(super) fn choose(
         &mut self,
         chosen: &Chosen,
@@ -261,7 +265,8 @@ pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String>
     ))
 }
 
-/// Validates and normalizes a suggestion ID prefix. Unattended use requires more digits.
+/// Validates and normalizes a prefix of a suggested change's hex ID. More digits are required if `is_unattended`, because no operator will
+/// review the change at a prompt.
 pub(in crate::command) fn prefix(id: &str, is_unattended: bool) -> anyhow::Result<String> {
     let prefix = id.trim().trim_start_matches("0x").to_lowercase();
     let least = if is_unattended { DIGITS.1 } else { DIGITS.0 };

@@ -112,7 +112,8 @@ pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry]) -> String {
     entries.iter().map(lines).collect::<Vec<_>>().join("\n")
 }
 
-/// Computes the verification code that all operators compare, or returns `None` if no operator joins. Takes a third of a second.
+/// Computes the verification code for a change that adds an operator. All operators compare the code to confirm that they approve the same
+/// joining node. Returns `None` if no operator joins. Takes a third of a second.
 pub(super) fn number(lock: &Lock, entry: &Entry) -> Option<String> {
     if entry.content().newcomers(lock).is_empty() { None } else { Some(fingerprint(&entry.id.0)) }
 }

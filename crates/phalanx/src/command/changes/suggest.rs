@@ -73,7 +73,8 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
     }
 }
 
-/// Drafts a new suggestion, unless the operator has already requested the same change.
+/// Prepares `content` as a new suggested cluster change, for this operator to approve. If the operator has already requested the same
+/// change, continues with that one instead.
 fn submit_unless_repeated<'a>(
     pending_changes: PendingChanges<'a>,
     flags: &SuggestFlags,
@@ -269,8 +270,8 @@ fn more_validators(
     Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal: only.0 }]))
 }
 
-/// Builds the change that removes operators. If departing operators must help in the ceremony and none is specified, this operator is
-/// picked first, because its node is known to work.
+/// Builds the change that removes operators. If fewer than a threshold remain, some departing operators must help in the key ceremony. If
+/// `helping` is empty, they are chosen automatically, starting with this operator, whose node is known to work.
 fn fewer_operators(pending_changes: &PendingChanges<'_>, leaving: &[u8], helping: &[u8]) -> Content {
     let definition = &pending_changes.lock.definition;
     let me = pending_changes.pool().me().0;

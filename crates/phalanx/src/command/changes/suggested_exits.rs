@@ -1,5 +1,5 @@
-//! Finds out who has signed an exit by approving its suggestion. The engine never sees these signatures, so `phalanx exit list` reads them
-//! here.
+//! Finds the operators who have signed an exit by approving it as a cluster change (`phalanx approve`). The engine never sees these
+//! signatures, so `phalanx exit list` reads them here.
 
 use std::collections::{BTreeMap, BTreeSet};
 

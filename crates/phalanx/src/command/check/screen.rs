@@ -74,9 +74,10 @@ fn briefs(findings: &[Finding]) -> impl Iterator<Item = (Topic, String)> {
     briefs.into_iter().map(|(topic, parts)| (topic, parts.join(", ")))
 }
 
-/// Formats a finding as its label followed by its text. The label is normally the finding's title. Titles cannot be renamed, because they
-/// are the `subject` field of the JSON output, so this function maps some of them to clearer labels. The label is omitted if it would only
-/// repeat the name of the table row.
+/// Formats a finding as a label followed by its text. The label is omitted if it would only repeat the name of the table row.
+///
+/// The label is normally the finding's title. Some titles are mapped to clearer labels here, because renaming them would change the
+/// `subject` field of the JSON output.
 fn text(finding: &Finding) -> String {
     let label = match finding.title.as_str() {
         "builders" | "cluster files" | "exit files" | "exposure" | "fork readiness" | "forks" | "Gloas"

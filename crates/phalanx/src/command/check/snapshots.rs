@@ -1,5 +1,5 @@
-//! The screen of `phalanx check` for the five nodes whose `status` is pinned in `tests/it/screens`. The probes are made up, because real
-//! ones depend on the machine. `PHALANX_WRITE_SCREENS=1` rewrites the snapshots.
+//! Snapshot tests for the output of `phalanx check`. They use the same five example nodes as the `status` snapshots in `tests/it/screens`.
+//! The probe results are made up, because real ones depend on the machine. `PHALANX_WRITE_SCREENS=1` rewrites the snapshots.
 
 use std::path::Path;
 use std::time::Duration;

@@ -19,10 +19,10 @@ pub(super) struct Known {
     pub(super) replaced_after: Option<Epoch>,
 }
 
-/// Collects the highest epochs and slots from all nodes' ledgers, and from declared histories that are not imported yet.
+/// Collects the highest signed epochs and slots from all nodes' ledgers, and from their signing history files that are not imported yet.
 ///
-/// Each signature was recorded by a threshold of nodes, so any `n - threshold + 1` ledgers together contain every signature. With fewer
-/// ledgers the operator is warned, because a directory without a ledger may be a copy from before the first start.
+/// Each signature was recorded by a threshold of nodes, so any `n - threshold + 1` ledgers together contain every signature. Warns if there
+/// are fewer. A missing ledger does not prove that a node never signed, because its directory may have been copied before the first start.
 pub(super) fn of_nodes(lock: &Lock, nodes: &[PathBuf]) -> anyhow::Result<Known> {
     let ledgers: Vec<PathBuf> =
         nodes.iter().map(|node| node.join(names::LEDGER)).filter(|path| path.exists()).collect();

@@ -28,10 +28,11 @@ const MAX_KEYSTORE_BYTES: usize = 64 << 10;
 
 /// The maximum depth of the search below the keystore directory.
 const MAX_DEPTH: usize = 6;
-/// The maximum number of files and directories that the search lists.
+/// The maximum number of files and directories to visit while searching for keystores.
 const MAX_ENTRIES: usize = 100_000;
 
-/// Warn if the history is older than this (one day). The validator client might have kept signing after the export.
+/// The age in epochs (one day) above which an exported slashing protection history causes a warning. The validator client might have kept
+/// signing after the export.
 const FRESH_EPOCHS: u64 = 225;
 
 /// Returns the warning that a keystore was skipped because of its file name or location.

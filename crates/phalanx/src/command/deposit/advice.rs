@@ -29,13 +29,14 @@ const LIDO_DIRECTORY: &str = "lido";
 pub(in crate::command) enum Reader {
     /// The operator who makes the deposits for a cluster run with `phalanx up`.
     Creator,
-    /// An operator who was invited to a cluster run with `phalanx up`. The creator makes the deposits, so this operator must not deposit.
+    /// An operator who joined by invitation, using `phalanx up`. The cluster's creator makes the deposits, so this operator must not
+    /// deposit.
     Invitee,
-    /// Someone who explicitly requested the advice.
+    /// Someone who explicitly asked for the deposit instructions.
     Requester,
 }
 
-/// Returns the message, printed by commands that write deposit files, to wait for `phalanx deposit check` before using them.
+/// Returns a warning not to use the deposit files until `phalanx deposit check` says so. Every command that writes deposit files prints it.
 pub(in crate::command) fn not_yet(definition: &Definition) -> String {
     let text = if lido::withdrawal_addresses(definition).all(lido::is_vault) {
         "Once the nodes are running, `phalanx deposit check` will tell you when to upload the keys to Lido."
@@ -125,7 +126,7 @@ fn stranded(split: &Split) -> Vec<String> {
     split.stranded.iter().map(line).collect()
 }
 
-/// Returns the instructions for the Lido validators that have no deposit.
+/// Returns the instructions for uploading deposit data to Lido, for the Lido validators that have no deposit yet.
 fn uploads(split: &Split, lock: &Lock, data: &Path) -> anyhow::Result<Vec<String>> {
     if split.to_upload == 0 {
         return Ok(Vec::new());
@@ -204,8 +205,8 @@ pub(in crate::command) fn unreported_backups(
     }
 }
 
-/// Checks that the withdrawal addresses of the validators to be funded would not burn the stake. The lock may come from another program or
-/// an earlier release.
+/// Checks the validators to be funded for withdrawal addresses that would burn the stake. Such an address is an error on mainnet, and a
+/// returned warning elsewhere. The lock may come from another program or an earlier release, so its addresses may be unchecked.
 fn burned_stakes(advice: &Advice, lock: &Lock) -> anyhow::Result<Vec<String>> {
     let paid: BTreeSet<_> =
         advice.unpaid.iter().chain(advice.top_ups.iter().map(|top_up| &top_up.key)).collect();
@@ -354,8 +355,8 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     Ok(lines)
 }
 
-/// Returns a directory whose deposit files contain exactly `deposits`. This is the node's directory, `data`, if the files there already
-/// match those derived from the lock. Otherwise new files are written to `remaining`, and that directory is returned.
+/// Returns the path of a directory with deposit files for exactly `deposits`. If the files in the node's directory `data` already match,
+/// returns `data`. Otherwise writes new files to the directory `remaining`, and returns that.
 ///
 /// The match must be exact, because submitting a file makes every deposit in it.
 fn provide_files(

@@ -20,9 +20,10 @@ pub(super) struct Split {
 }
 
 impl Split {
-    /// Splits `advice`, the list of missing deposits, into the deposits that the user makes and those that Lido makes. The lock's
-    /// withdrawal addresses are enough to tell them apart: no advice is given if a validator that needs a deposit has different withdrawal
-    /// credentials.
+    /// Splits `advice`, the list of missing deposits, into the deposits that the user makes and those that Lido makes.
+    ///
+    /// The split uses the withdrawal addresses in the lock. That is safe, because `advice` only exists if every validator that needs a
+    /// deposit has the withdrawal credentials that the lock specifies.
     pub(super) fn of(advice: &Advice, lock: &Lock) -> Split {
         let keys = lock.validators.iter().map(|validator| validator.group_key);
         let vaults: BTreeMap<_, _> = keys
@@ -56,7 +57,7 @@ impl Split {
         }
     }
 
-    /// Whether there is a deposit to make, or a key to upload.
+    /// Whether the user has a deposit to make, or a validator's deposit data to upload to Lido.
     pub(super) fn has_next_step(&self) -> bool {
         self.own.needs_payment() || self.to_upload > 0
     }

@@ -5,8 +5,8 @@ use store::chain_file::ChainFile;
 use store::exits::{self, ExitStore};
 use store::{DataDirectory, directory, exit_record, names};
 
-/// Copies all files that must survive the change. The change is already complete, so a failure only prints a warning with what to copy by
-/// hand.
+/// Copies the files that are still needed after `phalanx edit` from the old data directory to the new one. The cluster change is already
+/// complete, so a failure only prints a warning with what to copy by hand.
 pub(super) fn copy_files(lock: &Lock, old: &DataDirectory, new: &DataDirectory) {
     if let Err(error) = exits::copy_to_changed_cluster(old, new) {
         eprintln!(
@@ -47,13 +47,15 @@ fn copy_chain(lock: &Lock, old: &DataDirectory, new: &DataDirectory) -> anyhow::
     Ok(())
 }
 
-/// Copies the record of who holds exit signatures, because those signatures outlive the key shares.
+/// Copies the record of who holds exit signatures from the `old` data directory to the `new` one. Those signatures stay valid after the key
+/// shares are replaced.
 fn copy_exit_record(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
     let record = exit_record::read(old)?;
     Ok(exit_record::add(new, &record)?)
 }
 
-/// Copies the builder list. Every operator starts with a new directory, so no peer could supply the list.
+/// Copies the builder list to the new data directory. `phalanx edit` gives every operator a new directory, so the node could not get the
+/// list from a peer.
 fn copy_builders(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
     let from = old.path(names::BUILDERS);
     let to = new.path(names::BUILDERS);

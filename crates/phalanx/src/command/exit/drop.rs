@@ -81,7 +81,7 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Opens the node's suggestion pool, if it has ever had a suggestion.
+/// Opens the node's store of suggested cluster changes. Returns `None` if the node has never stored one.
 fn pool(node: &NodeFiles, lock: &Arc<Lock>) -> anyhow::Result<Option<StoredPool>> {
     if !node.data().path(names::CHANGES).exists() {
         return Ok(None);
@@ -90,7 +90,8 @@ fn pool(node: &NodeFiles, lock: &Arc<Lock>) -> anyhow::Result<Option<StoredPool>
     Ok(Some(StoredPool::open(&node.data(), Arc::clone(lock), key, unix_now())?))
 }
 
-/// Returns the validators that the flags select. `known` holds the exits that the node has seen, which map an index to its key.
+/// Returns the validators that the flags select. `known` holds the exits that the node has seen, and is used to look up a validator's
+/// public key by its index.
 fn named(
     arguments: &ExitDrop,
     lock: &Lock,

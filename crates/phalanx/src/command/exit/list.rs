@@ -31,8 +31,8 @@ struct Row {
     approvals: Vec<Approval>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<Outcome>,
-    /// Who has ever received signatures for this validator's exit. Each entry names an operator who holds exit files, the files written by
-    /// `phalanx exit sign`, or the cluster's other nodes.
+    /// Descriptions of everyone who may hold signatures for this validator's exit. A holder is an operator with exit files, whoever has the
+    /// files from `phalanx exit sign`, or the cluster's other nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     holders: Vec<String>,
     #[serde(skip)]

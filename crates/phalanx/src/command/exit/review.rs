@@ -1,4 +1,5 @@
-//! Decides which exits can be signed, and builds the text that the operator reviews first. Used by `phalanx exit sign` and by suggestions.
+//! Decides which exits can be signed, and builds the text that the operator reviews first. Used by `phalanx exit sign`, and for exits that
+//! are proposed with `phalanx suggest`.
 
 use anyhow::{bail, ensure};
 use cluster::words::count;

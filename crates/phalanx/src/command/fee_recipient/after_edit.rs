@@ -10,8 +10,8 @@ use super::holding::Holding;
 use crate::arguments::EditFlags;
 use crate::terminal;
 
-/// Prints the fee recipients in the directory that `phalanx edit` has created, and warns if they may differ from the cluster's. If the
-/// operator specified `--overrides-file`, also adds to that file the fee recipient changes that only other operators had.
+/// Prints the fee recipients in the directory that `phalanx edit` has created, and warns if they may differ from the cluster's. If
+/// `--overrides-file` was given, also updates that file with any fee recipient changes received from the other operators.
 pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Result<()> {
     let lock_file = flags.output_dir.join(names::LOCK);
     let keys = cluster_files::key_table(lock, &lock_file)?;

@@ -73,8 +73,8 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
 
 /// Reads the operators' files of partially signed registrations, and verifies every signature.
 ///
-/// Also returns each validator's earliest `fee_recipients_as_of` in any of the files. In a change of only the gas limit, that is the
-/// timestamp of the registration from which the fee recipient was copied.
+/// Also returns each validator's earliest `fee_recipients_as_of` timestamp in those files. A gas limit change copies the fee recipient from
+/// an existing registration, and the timestamp shows how old that registration is.
 fn gather(
     files: &[PathBuf],
     keys: &KeyTable,

@@ -1,6 +1,7 @@
 //! Validates registration changes before they are signed, and formats them for the operator.
 //!
-//! A registration always contains a fee recipient, so a gas limit change must not reinstate an outdated one.
+//! A registration contains both the gas limit and the fee recipient. So a gas limit change has to repeat the fee recipient, and must not
+//! accidentally revert it to an old address.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,8 +79,9 @@ fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
     if old == new { format!("{old} (unchanged)") } else { format!("{old} → {new}") }
 }
 
-/// Rejects a change of only the gas limit if it would also restore an outdated fee recipient. For each validator, `as_of` holds the
-/// timestamp of the registration from which the change copied the fee recipient.
+/// Rejects a gas limit change that would revert a validator's fee recipient to an old address.
+///
+/// Such a change copies each fee recipient from an existing registration. `as_of` holds the timestamps of those registrations.
 pub(super) fn require_kept_recipients(
     messages: &[ValidatorRegistration],
     as_of: &BTreeMap<PublicKeyBytes, u64>,

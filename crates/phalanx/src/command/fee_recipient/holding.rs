@@ -45,8 +45,9 @@ impl Holding {
         self.registrations.get(&GroupKey(registration.pubkey))
     }
 
-    /// Returns the validators for which the node uses a fee recipient that the overrides file `self.file` does not account for. Such a
-    /// mismatch means that the node reads a different overrides file. `paid` holds the fee recipients that the node last recorded.
+    /// Returns the validators whose fee recipient at the running node differs from what the lock and the overrides file `self.file`
+    /// specify. A mismatch means that the node reads a different overrides file. `paid` is the node's latest record of the fee recipients
+    /// that it uses.
     ///
     /// If `self.file` is newer than `paid`, the validators listed in the file are skipped, because the node may not have read it yet.
     pub(super) fn missing_changes(&self, paid: &LastPaid) -> BTreeMap<GroupKey, Address> {
@@ -58,7 +59,7 @@ impl Holding {
         paid.validators.iter().map(|(key, one)| (*key, one.fee_recipient)).filter(is_missing).collect()
     }
 
-    /// Returns the registration in effect for this validator. Fails if it is not in the cluster.
+    /// Returns the registration in effect for this validator. Fails if the validator is not in the cluster.
     pub(super) fn known(&self, key: PublicKeyBytes) -> anyhow::Result<ValidatorRegistration> {
         let known = self.registrations.get(&GroupKey(key)).copied();
         known.with_context(|| format!("{key} is not a validator in this cluster; see `phalanx cluster show`"))

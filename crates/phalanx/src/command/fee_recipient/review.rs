@@ -21,7 +21,8 @@ use crate::arguments::values::GAS_LIMITS;
 #[derive(Default)]
 pub(in crate::command) struct Change {
     pub(in crate::command) messages: Vec<ValidatorRegistration>,
-    /// When only the gas limit changes: the timestamp of the registration from which each fee recipient was copied.
+    /// Set when only the gas limit changes. Such a change copies each validator's fee recipient from an existing registration, and this map
+    /// holds that registration's timestamp.
     pub(in crate::command) fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }
 

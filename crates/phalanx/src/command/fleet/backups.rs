@@ -208,8 +208,8 @@ fn latest_of_nodes(directory: &Path) -> anyhow::Result<BTreeMap<String, PathBuf>
     Ok(found)
 }
 
-/// Returns the latest file with this suffix. Copying may change a file's date, so this compares the timestamps that follow the second dash
-/// in the names.
+/// Returns the newest file in `directory` that is named `phalanx-<owner>-<timestamp>` followed by `ending`. Compares the timestamps in the
+/// names, because copying may change a file's date.
 fn latest(directory: &Path, ending: &str) -> Option<PathBuf> {
     let dated = |entry: fs::DirEntry| {
         let name = entry.file_name().into_string().ok()?;
@@ -220,7 +220,7 @@ fn latest(directory: &Path, ending: &str) -> Option<PathBuf> {
     Some(path)
 }
 
-/// Decrypts this file. Returns the passphrase that worked, and the contents.
+/// Decrypts the backup file at `path`. Returns the passphrase that worked, and the contents.
 fn unlock(
     path: &Path,
     password_file: Option<&Path>,
@@ -238,8 +238,8 @@ fn unlock(
     Ok(opened.unwrap_or(Err(backup::Error::WrongPassphrase))?)
 }
 
-/// Merges the backup's settings into the fleet's. This machine's settings always win. The others are added, unless they would affect nodes
-/// that already exist here.
+/// Merges the backup's settings into the fleet's. This machine's settings always win. Settings that only the backup has are added, unless
+/// they would affect nodes that already exist here.
 fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> {
     let path = fleet_dir.join(fleet::SETTINGS);
     if path.symlink_metadata().is_err() {

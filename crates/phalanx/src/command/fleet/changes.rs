@@ -90,7 +90,8 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     Ok(outcome.code())
 }
 
-/// The clusters in which an earlier run of the command has done some of the work.
+/// The progress that earlier runs of the same `phalanx fleet` command have made on a requested change, with the cluster names grouped by
+/// state.
 #[derive(Default)]
 struct EarlierWork<'a> {
     new_files: usize,
@@ -99,13 +100,13 @@ struct EarlierWork<'a> {
     waiting_for_files: Vec<&'a str>,
     changed: Vec<&'a str>,
     suggested: Vec<&'a str>,
-    /// The earlier suggestions that the other operators may still have to approve.
+    /// The IDs of the changes that a previous run suggested, and that the other operators may still have to approve.
     waiting_ids: Vec<Id>,
 }
 
 impl<'a> EarlierWork<'a> {
-    /// Records what remains to be done for the requested change in the cluster `name`. Returns the suggestion in `draft` if the operator
-    /// still has to approve it. Otherwise notes the cluster as already changed, or as waiting on an existing suggestion.
+    /// Sorts the cluster `name` by the state of the requested change, which `draft` describes. If this operator still has to approve the
+    /// change, returns it. Otherwise records the cluster as already changed, or as waiting for other operators.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
             Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),
@@ -119,7 +120,8 @@ impl<'a> EarlierWork<'a> {
         Vec::new()
     }
 
-    /// Records the progress of this cluster's exit files, and returns the suggestions that the operator still has to approve.
+    /// Records how many exit files were written for the cluster `name`, and whether more are awaited. Returns the request for further exit
+    /// files, if this operator still has to approve one.
     fn note_exit_files(
         &mut self,
         name: &'a str,
@@ -315,7 +317,7 @@ fn resolve(choice: &FleetChoice, words: &[String]) -> anyhow::Result<Vec<Resolve
 
 #[derive(Default)]
 struct Outcome {
-    /// The approved suggestions.
+    /// The IDs of the cluster changes that this operator has approved.
     done: Vec<Id>,
     has_failed: bool,
 }
@@ -331,7 +333,7 @@ impl Outcome {
     }
 }
 
-/// A suggestion that has passed the checks of its cluster's node.
+/// A suggested change to one cluster of the fleet. It has passed the local checks, and is ready for the operator's approval.
 struct Examined<'a> {
     cluster: &'a str,
     proposal: CheckedSuggestion<'a>,
@@ -368,7 +370,7 @@ fn examine<'a>(
     (all, outcome)
 }
 
-/// Shows all suggestions on one screen, prompts once, and approves them.
+/// Shows the suggested changes for all clusters on one screen, prompts once, and approves them.
 fn decide(
     examined: Vec<Examined<'_>>,
     mut outcome: Outcome,

@@ -1,4 +1,4 @@
-//! What the operators exchange with someone who joins many clusters at once: a file of invitations, and a single verification code.
+//! Lets a new operator join many clusters of a fleet at once, with one file of invitations and a single verification code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -45,7 +45,7 @@ fn read_text(path: &Path) -> anyhow::Result<String> {
 }
 
 /// Parses the format that `write_invitations` produces: each line holds a cluster name and an invitation. Returns `None` for any other
-/// text. The position on the line identifies each word, so even a name that looks like part of an invitation is read correctly.
+/// text. The first word is always the name, even if it looks like part of an invitation.
 fn as_written(text: &str) -> Option<BTreeMap<String, String>> {
     let mut all = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
@@ -119,7 +119,7 @@ pub(super) fn comparison(number: &str, clusters: usize) -> String {
     )
 }
 
-/// Rejects a verification code that was given in advance and does not match.
+/// Fails unless `given`, the verification code from `--number`, matches the computed code `number`.
 pub(super) fn require_same(given: &str, number: Option<&str>) -> anyhow::Result<()> {
     ensure!(
         number.is_some_and(|number| terminal::plain(number) == terminal::plain(given)),

@@ -46,7 +46,7 @@ impl Row {
     }
 }
 
-/// A problem found at a node, with its fix.
+/// One reason why a cluster's row in the fleet table is not OK: a problem at that cluster's node, with its fix.
 #[derive(Clone, Debug)]
 pub(super) struct Cause {
     /// The key for grouping the same problem across clusters. Two problems have the same key even if their `text` differs in a count or a
@@ -121,7 +121,7 @@ pub(super) fn show_progress(done: usize, all: usize) {
     }
 }
 
-/// The total over all rows, as text and as JSON.
+/// The summary line below the fleet table, such as the earnings of all clusters together, as text and as JSON.
 pub(super) struct Total {
     pub(super) text: String,
     pub(super) json: Value,

@@ -15,7 +15,7 @@ struct Shared<'a> {
     validators: Option<usize>,
 }
 
-/// Formats the approval screen: each kind of change with its clusters, followed by its consequences.
+/// Formats the approval screen. For each kind of change, lists the affected clusters and then the consequences of the change.
 pub(super) fn page(all: &[(&str, Summary)]) -> String {
     let mut by_kind: BTreeMap<&str, Vec<(&str, &[Consequence])>> = BTreeMap::new();
     for (name, summary) in all {
@@ -45,8 +45,8 @@ pub(super) fn page(all: &[(&str, Summary)]) -> String {
     sections.join("\n\n")
 }
 
-/// Merges the consequences of each cluster's change into one list without duplicates, in order of first appearance. Each entry records the
-/// clusters to which it applies.
+/// Merges the per-cluster lists of what a change would cause into one list without duplicates, in order of first appearance. Each entry
+/// records the clusters to which it applies.
 fn gather<'a>(clusters: &[(&'a str, &'a [Consequence])]) -> Vec<Shared<'a>> {
     let mut all: Vec<Shared<'a>> = Vec::new();
     let mut places: BTreeMap<&str, usize> = BTreeMap::new();
@@ -68,7 +68,7 @@ fn gather<'a>(clusters: &[(&'a str, &'a [Consequence])]) -> Vec<Shared<'a>> {
     all
 }
 
-/// Returns the shortest heading that identifies `clusters` among `all`. The heading is empty if that is all of them.
+/// Returns the shortest heading that identifies `clusters` among `all`. The heading is empty if `clusters` includes every cluster.
 fn heading(clusters: &[&str], all: &[&str]) -> String {
     let others: Vec<&str> = all.iter().copied().filter(|name| !clusters.contains(name)).collect();
     if others.is_empty() {

@@ -16,8 +16,8 @@ use crate::arguments::{KeysDropFormer, NodeFiles};
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Returns the directories of the node's old keystores. They are converted too, so that they do not keep a retired passphrase or unwanted
-/// password files.
+/// Returns the directories of the keystores from before a cluster change. They are re-encrypted along with the current keystores, so that
+/// they do not keep a retired passphrase or unwanted password files.
 pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     // Keystores can be converted without a node.
     let Ok(lock) = node.lock() else { return Ok(Vec::new()) };
@@ -87,8 +87,8 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Fails if the cluster has replaced the key shares that this node still has as its current ones, as happens if the node was offline during
-/// a change. This command would not delete those outdated shares, and the operator must not be led to believe that it had.
+/// Fails if the node's active key shares are outdated, as happens if the node was offline during a cluster change. `phalanx keys
+/// drop-former` does not delete active shares, so its success would wrongly suggest that the outdated shares are gone.
 fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::Result<()> {
     let data = arguments.node.data();
     if !store::ledger_setup::exists(&data.path(names::REPLACEMENT_PROOFS))? {

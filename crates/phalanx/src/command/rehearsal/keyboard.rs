@@ -13,8 +13,10 @@ use anyhow::{Context, ensure};
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 static IS_ENDED: AtomicBool = AtomicBool::new(false);
 
-/// Installs the signal handlers. Ctrl-C reaches both this process and the running child command. A raw handler records the signal before
-/// the child's exit is noticed. The async runtime would report the signal later, when it would be mistaken for a Ctrl-C at the prompt.
+/// Installs the signal handlers.
+///
+/// Ctrl-C reaches both this process and the running child command, and must be recorded before the child's exit is noticed. Otherwise it
+/// would be mistaken for a Ctrl-C at the prompt. The async runtime reports signals too late for that, so this uses `libc::signal`.
 pub(super) fn listen() -> anyhow::Result<()> {
     extern "C" fn note(signal: libc::c_int) {
         (if signal == libc::SIGINT { &IS_INTERRUPTED } else { &IS_ENDED }).store(true, Ordering::SeqCst);

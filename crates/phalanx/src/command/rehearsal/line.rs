@@ -42,7 +42,7 @@ pub(super) enum Line {
     Start(u8),
     Stop(u8),
     Log(u8),
-    /// Simulate the loss of the disk on the user's machine.
+    /// The rehearsal command that simulates a disk failure on the user's node, which loses all its data.
     Lose,
     /// Simulate another signer getting the validator with this index slashed.
     Slash(u64),
@@ -51,7 +51,7 @@ pub(super) enum Line {
     /// Wait for this many epochs.
     Wait(u8),
     Relays,
-    /// Schedule the Gloas fork for as soon as the nodes can follow it.
+    /// Schedule the Gloas fork at the earliest epoch that leaves the nodes time to prepare.
     Fork,
     Help,
     Quit,

@@ -113,7 +113,8 @@ impl Machine {
         self.home.join(NODE_LOG)
     }
 
-    /// Returns the node's lock and suggestions, or `None` if it has not joined yet, has left, or was lost.
+    /// Returns the node's cluster lock and its store of suggested cluster changes. Returns `None` if the node has not joined yet, has left,
+    /// or has lost its disk.
     pub(super) fn membership(&self) -> Option<(Arc<cluster::Lock>, StoredPool)> {
         let lock = Arc::new(cluster_files::load_lock(&self.data().join(names::LOCK)).ok()?);
         if self.data_directory().node_state().has_left(lock.lock_hash) {

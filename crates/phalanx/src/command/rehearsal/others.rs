@@ -14,7 +14,8 @@ use super::scene::Scene;
 
 /// The interval at which the nodes' files are polled. Each poll verifies the signatures of all suggestions.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The backoff after a simulated operator's command fails. The cause is usually transient, such as a conflict with another suggestion.
+/// The backoff after a simulated operator's command fails. The cause is usually transient, such as a conflict with another pending cluster
+/// change.
 const RETRY: Duration = Duration::from_secs(5);
 
 const ERRAND_LOG: &str = "command.log";
@@ -47,8 +48,8 @@ pub(super) struct Others {
     looked_at: Option<Instant>,
     /// Updates that have not been shown to the user yet.
     pub(super) updates: Vec<String>,
-    /// Messages that imitate phone calls in which other operators read out the verification code. The user may already be at a prompt that
-    /// asks for this code.
+    /// Simulated phone calls, in which other operators read out the verification code for the user to compare. They are kept apart from
+    /// `updates`, because the user may already be at a prompt that asks for the code.
     pub(super) calls: Vec<String>,
 }
 
@@ -129,7 +130,7 @@ impl Operator {
     }
 }
 
-/// Starts the command that this machine's node is waiting for its operator to run, if any.
+/// Starts the next task of this machine's simulated operator, if any: approving a suggested change, or making a backup.
 fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     let Some((lock, stored)) = machine.membership() else { return Ok(None) };
     let pool = &stored.pool;
@@ -151,8 +152,8 @@ fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     Ok(Some(Errand { process: back_up(machine)?, purpose: "make a backup".to_owned(), success: None }))
 }
 
-/// Starts `phalanx backup` in the background for a simulated operator. This is needed because the node that the user runs in the rehearsal
-/// advises against depositing until every operator has a backup.
+/// Starts `phalanx backup` in the background for a simulated operator. Until every operator has a backup, the user's node would advise
+/// against depositing.
 pub(super) fn back_up(machine: &Machine) -> anyhow::Result<Process> {
     let file = machine.home.join(PASSPHRASE);
     fs::write(&file, "only for a rehearsal").with_context(|| format!("cannot write {}", file.display()))?;

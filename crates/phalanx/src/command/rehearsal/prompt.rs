@@ -30,7 +30,8 @@ const LOG_LINES: usize = 20;
 const GLANCE: Duration = Duration::from_millis(25);
 /// The interval for polling a node or the chain.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long the prompt waits for the nodes to start. After that, `phalanx status` shows the user what they are missing.
+/// How long to wait for the nodes to start before showing the prompt. If a node is still not ready, the user can find out why with `phalanx
+/// status`.
 const WARM_UP: Duration = Duration::from_secs(20);
 
 /// Runs a rehearsal until the user quits.
@@ -224,7 +225,8 @@ impl Prompt {
         Ok(())
     }
 
-    /// Prints updates until the chain's verdict satisfies `has_come`. Returns `false` if interrupted by a signal.
+    /// Prints updates until `has_come` is true for the simulated chain's report on the cluster's validators. Returns `false` if interrupted
+    /// by a signal.
     fn wait(&mut self, has_come: impl Fn(&Verdict) -> anyhow::Result<bool>) -> anyhow::Result<bool> {
         terminal::say("Press Ctrl-C to stop waiting.")?;
         self.until(POLL_INTERVAL, |prompt| {

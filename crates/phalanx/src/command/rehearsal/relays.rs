@@ -20,7 +20,7 @@ pub(super) fn redirect(word: &str, chain: SocketAddr) -> anyhow::Result<String> 
     Ok(NamedBuilder(builder).to_argument())
 }
 
-/// Describes what the simulated relays would publish about themselves, and how they really behave.
+/// Returns the text that introduces the simulated MEV relays: the URL and key of each, and whether it really pays what it bids.
 pub(super) fn description() -> String {
     let mut lines = Vec::new();
     for (relay, habit) in [

@@ -33,7 +33,8 @@ pub(super) struct Scene {
     pub(super) directory: TempDir,
 }
 
-/// Serves the chain as one operator's beacon node. Each one reports different clients, as the manual recommends for a real cluster.
+/// Starts a mock beacon node on `chain` for one operator, and returns its address. Each operator's beacon node claims to run different
+/// consensus and execution clients, as the manual recommends for a real cluster.
 pub(super) async fn beacon_node(chain: &Chain, operator: usize) -> anyhow::Result<SocketAddr> {
     let node = BeaconNode { clients: Some(Clients::diverse(operator)), ..BeaconNode::default() };
     let port = chain.add_beacon_node(node).await?.url().port();

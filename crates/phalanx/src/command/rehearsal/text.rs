@@ -130,7 +130,7 @@ pub(super) fn updates(reported: &Verdict, now: &Verdict, slots_per_epoch: u64) -
     lines
 }
 
-/// Formats the chain's whole verdict, with only the latest entries of each list.
+/// Formats every section of the simulated chain's report on the cluster's validators. Long lists show only their latest entries.
 pub(super) fn whole(verdict: &Verdict) -> String {
     fn latest<T>(items: impl ExactSizeIterator<Item = T>) -> impl Iterator<Item = T> {
         let earlier = items.len().saturating_sub(MAX_LISTED);

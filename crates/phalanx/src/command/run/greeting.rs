@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::arguments::Run;
 use crate::settings::Settings;
 
-/// The only command line argument of the confined process.
+/// The only command line argument of the sandboxed child process that runs the node's engine and networking.
 pub(crate) const CONFINED: &str = "--confined";
 
 #[derive(Serialize, Deserialize)]
@@ -19,11 +19,12 @@ pub(super) struct Greeting {
     pub(super) command: String,
     /// The command line, with the settings from all sources merged in. It never contains a passphrase.
     pub(super) words: Vec<OsString>,
-    /// The path of the passphrase file, if there is one.
+    /// The paths of files that the sandboxed process must never read. The only possible entry is the passphrase file.
     pub(super) secrets: Vec<OsString>,
     pub(super) wallets_verified: bool,
     pub(super) trusts_ledger: bool,
-    /// The settings that were ignored. Defaults to empty, because a 0.6.0 keeper may start a newer program and does not send this field.
+    /// Warnings about config file lines that the node ignores. Defaults to empty, because a parent process of release 0.6.0 does not send
+    /// this field, and may spawn a newer binary as its child.
     #[serde(default)]
     pub(super) ignored_settings: Vec<String>,
     /// Whether the log goes to a terminal.

@@ -73,11 +73,10 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Restores the next cluster lock, which adds validators, from the archive. The node archives that lock when it receives proof that its key
-/// shares were replaced, and the operator has declared that proof false. Returns true if a lock was restored.
+/// Restores an archived cluster lock that adds validators, so that the node can switch to it. Returns true if a lock was restored. The node
+/// archived that lock on receiving proof that its key shares were replaced, but the operator has declared the proof false.
 ///
-/// This must be the command's last step. While a next lock is in place, rerunning the command would not cancel the expiry of the key
-/// shares.
+/// This must be the command's last step. Once the lock is restored, rerunning the command would not cancel the expiry of the key shares.
 fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     // Only a node with an archive needs its lock file for this command.
@@ -93,8 +92,10 @@ fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(is_back)
 }
 
-/// Loads the node's proofs that its cluster lock was replaced, and its pool of suggestions. A proof consists of operators' signed reports
-/// that a change produced a new lock. Release 0.2.0 stored those reports only in the pool, so the pool's reports are added to the proofs.
+/// Loads the proofs that the node's cluster lock was replaced, and the node's store of suggested changes.
+///
+/// A proof is a set of operators' signed reports that a change produced a new lock. Release 0.2.0 kept these reports only with the
+/// suggested changes, so any reports found there are added to the proofs.
 fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, SuggestionPool)>> {
     let data = node.data();
     if !exists(&data.path(names::REPLACEMENT_PROOFS))? && !exists(&data.path(names::CHANGES))? {
@@ -121,10 +122,11 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(pool.entries().iter().any(is_given_up))
 }
 
-/// Voids the proof that a change has replaced the cluster lock, if this node abandoned that change and the operator confirms.
+/// Handles a cluster change that this node abandoned, but that other operators report as completed. If the operator confirms, marks those
+/// signed reports as void, so that they do not prove that the cluster lock was replaced.
 ///
-/// The proof consists of operators' signed reports. A malicious peer can add the last report long after the other operators have abandoned
-/// the change, and must not be able to stop their nodes permanently that way.
+/// A malicious peer can add the last required report long after the others have abandoned the change. That must not stop their nodes
+/// permanently.
 fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
     let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
@@ -154,8 +156,8 @@ fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Fails if the node has proof that the cluster has new key shares. One operator alone cannot override such a proof. The only exception, a
-/// proof for a change that this node abandoned, is handled by `void_abandoned_replacement`.
+/// Fails if other operators' signed reports prove that the cluster has new key shares. One operator alone cannot override such a proof. The
+/// only exception is if this node abandoned the reported change, which `void_abandoned_replacement` handles.
 fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
@@ -168,7 +170,8 @@ fn require_no_replacement(node: &NodeFiles) -> anyhow::Result<()> {
 
 /// Permanently aborts the key ceremony that the node started automatically for an approved change. Returns true if there was one.
 ///
-/// Call this before removing the old key shares' last signing epoch from the ledger. No ceremony may continue without that limit in place.
+/// A ceremony relies on the ledger to stop the old key shares from signing after a certain epoch. So call this function before removing
+/// that limit.
 fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let lock_rotation = LockRotation::of(&node.data());
     let now = unix_now();
@@ -216,11 +219,11 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Returns true if the node is waiting after a restore from backup, and has no unfinished cluster change to abandon. There is nothing to
-/// abandon in two cases:
+/// Returns true if the node is waiting only because it was restored from a backup, and not because of an unfinished cluster change. No
+/// change is unfinished in these two cases:
 ///
 /// - The node has not started a change, and its ledger sets no last signing epoch for the key shares.
-/// - The node already has the change's new cluster lock, and its ledger sets that last epoch.
+/// - The node already has the new cluster lock, and its ledger sets that last epoch.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     let lock_rotation = LockRotation::of(&node.data());
@@ -231,8 +234,8 @@ fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(if has_promised { lock_rotation.next_lock()?.is_some() } else { lock_rotation.suggestion().is_none() })
 }
 
-/// Records the operator's confirmation that a restored node's key shares are still current. The node then stops waiting for every peer to
-/// confirm its cluster lock. The node may be running.
+/// Records the operator's confirmation that a restored node's key shares are still current. Without this confirmation, the node waits until
+/// all peers have confirmed its cluster lock. Works while the node is running.
 fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<()> {
     // The shares of a backup that has the change may still sign until their end.
     if LockRotation::of(&node.data()).suggestion().is_none() {

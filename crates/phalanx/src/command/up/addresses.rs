@@ -8,7 +8,7 @@ use setup::joining::{Connection, publication};
 
 use crate::terminal;
 
-/// How long the operator has to press Ctrl-C before an automatically discovered address leaves the machine.
+/// The delay before an automatically discovered IP address is shared with others. It gives the operator time to cancel with Ctrl-C.
 const TIME_TO_OBJECT: Duration = Duration::from_secs(5);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -24,11 +24,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const CHAIN_POLL_INTERVAL: Duration = Duration::from_secs(12);
 /// The delay after a chain check that may have fetched the deposit queue, which is tens of megabytes.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_secs(120);
-/// How long to wait for all of the cluster's nodes before printing the deposit instructions. After this timeout, the instructions only
-/// require as many nodes as it takes to perform a duty.
+/// How long to wait for all of the cluster's nodes before printing the deposit instructions. After this timeout, the instructions are
+/// printed as soon as enough nodes are online to perform a duty.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Spawns a thread that waits for the deposit advice and prints it.
+/// Spawns a thread that prints the deposit instructions once they are available.
 pub(super) fn announce(place: &Place, run: &Run) {
     let data = place.data().to_owned();
     let monitoring = run.monitoring_address;

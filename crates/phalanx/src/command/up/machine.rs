@@ -5,10 +5,11 @@ use setup::joining::BeaconNodes;
 
 use crate::command::ceremony::require_safe_keys;
 
-/// The settings that restrict which chains this machine can use.
+/// The local setup that must match the cluster's Ethereum network: the beacon nodes, the `--network` flag, and whether insecure keys are
+/// enabled.
 pub(super) struct Machine {
     pub(super) beacon_nodes: BeaconNodes,
-    /// The `--network` given by an operator who does not set the cluster parameters.
+    /// The `--network` given by an invited operator. It must match the network that the cluster's creator chose.
     pub(super) network: Option<String>,
     pub(super) has_insecure_keys: bool,
 }

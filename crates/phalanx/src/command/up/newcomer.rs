@@ -31,7 +31,8 @@ use crate::errors::Help;
 use crate::signals::StopSignals;
 use crate::terminal;
 
-/// The timeout for getting the verification code in `phalanx fleet join`, so that one cluster cannot hold up the others.
+/// How long `phalanx fleet join` waits for one cluster to supply the verification code that the operators compare. The command joins many
+/// clusters, and an unresponsive one must not block the rest.
 const JOIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(90);
 
 /// Joins a running cluster as a new operator, and takes part in the key ceremony that gives this node its key shares.
@@ -80,8 +81,10 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
     )?
 }
 
-/// For a node that joins a running cluster, records when its key shares take effect, and who holds exit signatures. After a crash, this
-/// runs again unless the ceremony's output has already been moved into the node's data directory.
+/// Saves two facts for a node that joins a running cluster: when its key shares start signing, and who already holds signed exits for the
+/// validators.
+///
+/// Call this before the ceremony's output is moved into the data directory. Until then, it can be repeated after a crash.
 pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<()> {
     let output = place.output();
     if place.setup().join(names::NEWCOMER).exists()
@@ -96,7 +99,7 @@ pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<
     Ok(())
 }
 
-/// Waits until this operator has confirmed and all others have approved.
+/// Waits until this operator has confirmed the verification code, and all existing operators have approved adding this node to the cluster.
 async fn agree(
     arguments: &Up,
     place: &Place,
@@ -135,7 +138,8 @@ async fn agree(
     Ok((admission, entry, options))
 }
 
-/// Gets the cluster's lock from the inviter, and the chain's constants from the beacon node.
+/// Prepares to join a running cluster. Fetches the cluster lock from the node that issued the invitation, and the chain spec from the
+/// beacon node.
 async fn meet(
     arguments: &Up,
     newcomer: Newcomer,
@@ -158,7 +162,8 @@ async fn meet(
     Ok((admission, spec))
 }
 
-/// Shows the cluster parameters and the verification code, and prompts for confirmation. The prompt is cancelled if the suggestion closes.
+/// Shows the cluster parameters and the verification code to compare with the other operators, and prompts for confirmation. The prompt is
+/// cancelled if the change that adds this operator ends first, for example by being retracted.
 async fn confirm(arguments: &Up, admission: &mut Admission) -> anyhow::Result<()> {
     if admission.has_confirmed() {
         return Ok(());
@@ -219,7 +224,7 @@ fn params(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
     Ok(lines.join("\n"))
 }
 
-/// Takes part in the ceremony, and aborts it if the suggestion closes in the meantime.
+/// Takes part in the key ceremony. Aborts it if the change that adds this operator ends in the meantime, for example by being retracted.
 async fn take_part(
     mut admission: Admission,
     entry: &Entry,

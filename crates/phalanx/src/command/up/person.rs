@@ -36,8 +36,8 @@ impl Consent {
         }
     }
 
-    /// Returns true if the operator's advance confirmation holds whichever nodes join the cluster. That is the case if one owner runs all
-    /// machines, or if the operator confirmed only the cluster parameters. `params` is the hash of those parameters.
+    /// Returns true if the operator has consented in advance to any set of nodes. That is the case if one owner runs all machines, or if
+    /// the operator confirmed only the cluster parameters. `params` is the hash of those parameters.
     fn accepts_any_nodes(&self, params: &str) -> bool {
         match self {
             Consent::Prompt => false,
@@ -58,7 +58,7 @@ pub(super) struct Person {
     invitation_dir: Option<PathBuf>,
     /// This operator's position in the cluster.
     me: u8,
-    /// A summary of the cluster parameters, which the creator shows with the invitations.
+    /// A summary of the cluster parameters. If this operator creates the cluster, it is printed with the invitations.
     summary: String,
     machine: Machine,
 }

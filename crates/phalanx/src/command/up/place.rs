@@ -39,7 +39,8 @@ impl Place {
         &self.data
     }
 
-    /// Returns the setup directory, which holds everything until the keys are generated. `phalanx dkg --data-dir` could resume from it.
+    /// Returns the directory that holds the setup's state until the keys are generated. Its layout also works as the `--data-dir` of
+    /// `phalanx dkg`, which could resume the ceremony.
     pub(super) fn setup(&self) -> &Path {
         &self.setup
     }
@@ -207,7 +208,8 @@ impl Place {
         Ok(())
     }
 
-    /// Merges the prepared settings into any that the operator put in the directory. The operator's values take precedence.
+    /// Merges the settings that the setup generated into the node's `phalanx.toml`. If the operator has already written that file, its
+    /// values take precedence.
     fn complete_configuration(&self) -> anyhow::Result<()> {
         let path = self.configuration();
         let prepared = fs::read_to_string(self.prepared_configuration())?;

@@ -32,10 +32,10 @@ pub(super) enum Role {
 }
 
 impl Part {
-    /// Determines whether this operator creates a cluster, is invited to a new one, or joins a running one. Resumes the setup saved on
-    /// disk, or starts a new one from the operator's arguments.
+    /// Returns this operator's role in `phalanx up`: creating a cluster, being invited to a new one, or joining a running one. Resumes the
+    /// setup saved on disk, or starts a new one from `arguments`.
     ///
-    /// `drop_journal` deletes an invitee's journal (the saved progress of the key ceremony) if the journal holds no key material.
+    /// The callback `drop_journal` must delete an invited operator's saved key ceremony progress, if that holds no key material.
     pub(super) fn take(
         arguments: &Up,
         place: &Place,
@@ -139,8 +139,8 @@ fn say_going_on(place: &Place) {
     );
 }
 
-/// Returns the hint on how to abandon a setup that others rely on. A setup with a journal may hold this node's part of the keys, so the
-/// hint never suggests deleting it.
+/// Returns the hint on how to start over when other operators depend on the current setup. Once the key ceremony has saved any progress,
+/// the setup directory may hold this node's part of the keys. The hint then suggests another directory instead of deleting this one.
 fn start_over(place: &Place) -> String {
     if place.journal().exists() {
         "choose another directory with --data-dir".to_owned()

@@ -84,8 +84,8 @@ pub(super) fn prepare(
     Ok((part, Prepared { connection, machine, passphrase, _claim }))
 }
 
-/// Returns the operator-supplied files that this command reads or writes. In a container, the data directory may be the only place for
-/// them.
+/// Returns the operator-supplied files that this command reads or writes. They are allowed in the otherwise empty data directory, because a
+/// container may have no other place to store them.
 fn named_files(arguments: &Up) -> Vec<&Path> {
     let Up { invitation, seat: invitation_file, cluster, run, .. } = arguments;
     let flags = [
@@ -198,8 +198,8 @@ fn no_client() -> KeymanagerFlags {
     KeymanagerFlags { keymanager_address: None, keymanager_auth_token: None }
 }
 
-/// Returns a progress callback that yields true once this node can leave the ceremony: it has its keys, and every peer that it is still
-/// waiting for has already left. Without this check, a node that was offline when its peers finished would keep waiting for those peers.
+/// Returns a progress callback that yields true once this node can leave the ceremony. That is when the node has its keys, and is only
+/// waiting for peers that are gone. Otherwise a node that was offline when its peers finished would keep waiting for them.
 pub(super) fn needs_nothing_more() -> impl FnMut(&Progress) -> bool + Send {
     let mut gone = BTreeSet::new();
     let mut missing = Vec::new();

@@ -20,7 +20,8 @@ use crate::terminal;
 /// The maximum number of validator keys listed after the ceremony.
 const MAX_LISTED: usize = 10;
 
-/// The warning for an operator who confirms before the set of nodes is known, and so without comparing the verification code.
+/// The warning for an operator who approves a new cluster in advance, before its nodes are known. Such an operator skips the comparison of
+/// the verification code.
 pub(super) const UNCOMPARED: &str = "WARNING: confirming with the configuration hash or with --seat accepts any set of nodes. The cluster's creator could then fill \
      every other seat and control the keys. Only do this if one person owns all the machines. Otherwise, compare the verification code \
      with the other operators before anyone deposits.";
@@ -68,7 +69,8 @@ fn expiry(invitations: &BTreeMap<PeerIndex, Invitation>) -> String {
     terminal::deadline(expires)
 }
 
-/// Writes one invitation file for each of the operator's other machines into the directory `place`, and prints how to use them.
+/// Writes one invitation file per node into the directory `place`, and prints how to use the files. Used when one person runs all of the
+/// cluster's machines.
 pub(super) fn write_invitation_files(
     invitations: &BTreeMap<PeerIndex, Invitation>,
     place: &Path,

@@ -1,4 +1,5 @@
-//! Lets `phalanx fleet join` stop a joining operator's `phalanx up` early, through an internal environment variable.
+//! An internal environment variable that makes `phalanx up` exit after a given setup step. `phalanx fleet join` sets it when it runs
+//! `phalanx up` for each cluster.
 
 /// The environment variable that selects an [`Until`] value.
 pub(in crate::command) const VARIABLE: &str = "_PHALANX_UP_UNTIL";
@@ -6,10 +7,11 @@ pub(in crate::command) const VARIABLE: &str = "_PHALANX_UP_UNTIL";
 /// The marker in the output of `phalanx up` that separates the cluster parameters from the verification code.
 pub(in crate::command) const NUMBER: &str = "\nnumber: ";
 
-/// The setup step after which `phalanx up` exits when `phalanx fleet join` runs it.
+/// The last setup step that `phalanx up` performs before it exits. Only set by `phalanx fleet join`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::command) enum Until {
-    /// Print the cluster parameters and the verification code, unless the operator has already confirmed them.
+    /// Exit after printing the cluster parameters and the verification code. They are not printed if the operator has already confirmed
+    /// them.
     Number,
     /// Run the key ceremony, but do not start the node.
     Keys,

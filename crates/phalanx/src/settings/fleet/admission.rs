@@ -15,8 +15,8 @@ impl Member {
         own_addresses(&self.directory, &["p2p-tcp-address"])
     }
 
-    /// Returns the fleet port assignments that the node's own listen addresses overlap with. Each assignment is three ports (P2P,
-    /// monitoring and validator API), derived from a cluster number.
+    /// Returns the fleet's port sets that contain a port which this node has configured for itself. Each cluster number in a fleet maps to
+    /// one set of three ports: P2P, monitoring and validator API.
     fn own_ports(&self) -> Vec<Ports> {
         let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
         own_addresses(&self.directory, &flags)

@@ -1,9 +1,10 @@
-//! Handles *migrated lines*. Release 0.7.0 remembered flags between starts, and the upgrade writes those flags into `phalanx.toml`. Until
-//! the operator edits such a line, the line applies only to starts in which 0.7.0 would have reused the flag. The first start to which the
-//! line does not apply comments it out.
+//! Handles *migrated lines*: the flags that release 0.7.0 remembered between starts, which the upgrade writes into `phalanx.toml`.
 //!
-//! Each line ends in a comment with checksums of its own value and of the settings that it depended on when it was written. The line
-//! therefore carries its own conditions, which still hold after a crash, after a downgrade, and in a read-only file.
+//! An unedited line applies only as long as 0.7.0 would have reused the flag. For example, beacon node headers stop applying when the
+//! beacon nodes change. The next start then comments the line out.
+//!
+//! To detect this, each line ends in a comment with checksums of its value and of the settings that it depends on. No other state is
+//! needed, so the check works after a crash, after a downgrade, and in a read-only file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -18,20 +19,20 @@ use crate::settings::{Origin, Setting, Settings};
 
 pub(in crate::settings) const MARK: &str = " # migrated: ";
 
-/// The order in which to evaluate the settings that the upgrade from 0.7.0 wrote into `phalanx.toml`. The settings in this list come first,
-/// each before the settings that depend on it.
+/// The order in which to check whether the settings migrated from 0.7.0 still apply. The settings in this list come first, each before the
+/// settings that depend on it.
 const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
 
 /// Settings that the upgrade from 0.7.0 may have written into `phalanx.toml`, and that are ignored if a flag on the command line
 /// contradicts them.
 const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 
-/// A setting that the upgrade from 0.7.0 wrote into `phalanx.toml`. Whether it still applies is decided later, once the settings that it
-/// depends on are known.
+/// A setting that the upgrade from 0.7.0 wrote into `phalanx.toml`. It applies only if the settings that it depends on are unchanged, so it
+/// is held back until all sources have been read.
 pub(in crate::settings) struct Deferred {
     pub(super) setting: Setting,
-    /// The checksums from the trailing comment on the setting's line in `phalanx.toml`. They cover the setting's value and the settings
-    /// that it depends on. `None` for beacon node headers that the operator has edited.
+    /// The checksums in the comment at the end of the setting's line in `phalanx.toml`. They reveal whether the value, or a setting that it
+    /// depends on, has changed since the upgrade. `None` if the setting is `beacon-node-headers` and the operator has edited it.
     checksums: Option<String>,
 }
 
@@ -60,8 +61,8 @@ impl Settings {
         format!("{name} = {}{MARK}{}\n", quoted(value), checksums.join(" "))
     }
 
-    /// Moves some settings from `settings` to `self.deferred`, to be evaluated later. These are the settings that the upgrade from 0.7.0
-    /// wrote into the config file at `path`, and that another setting can invalidate.
+    /// Moves the conditional settings from `settings` to `self.deferred`, until all sources have been read. A setting is conditional if the
+    /// upgrade from 0.7.0 wrote it into the config file at `path`, and it stops applying when another setting changes.
     pub(in crate::settings) fn defer_migrated_lines(&mut self, path: &Path, settings: &mut Vec<Setting>) {
         let text = file::read(path).unwrap_or_default();
         let lines: Vec<Line> =
@@ -81,8 +82,10 @@ impl Settings {
         }
     }
 
-    /// Applies the settings in `self.deferred` that are still valid. The upgrade from 0.7.0 wrote these settings into `phalanx.toml`. The
-    /// list of beacon nodes among them is never applied. That list only records which servers may receive `beacon-node-headers`.
+    /// Applies the held-back settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, except those that a change to another setting
+    /// has made outdated.
+    ///
+    /// The migrated beacon node list is never applied. It only records which servers may receive `beacon-node-headers`.
     pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {
         let mut lines = std::mem::take(&mut self.deferred);
         lines.sort_by_key(|line| {
@@ -125,11 +128,11 @@ impl Settings {
         dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has since changed"))
     }
 
-    /// Returns true if the command line clears this setting with an empty value. Release 0.7.0 treated that as permanent, so the setting's
-    /// migrated line in `phalanx.toml` can be commented out.
+    /// Returns true if the command line clears this setting with an empty value. Release 0.7.0 then forgot the setting permanently, so the
+    /// line that the upgrade wrote into `phalanx.toml` can be commented out.
     ///
-    /// A flag with any other value must leave the line in place. Otherwise, once the operator removes the flag, the node could run without
-    /// a client CA, or with another slashing DB.
+    /// A flag with any other value must leave that line in place. Without the line, removing the flag later could start the node with no
+    /// client CA, or with another slashing DB.
     fn is_cleared(&self, name: &str) -> bool {
         // For some flags, such as `--graffiti`, the empty string is an ordinary value.
         let is_given_as_empty = self.get(name).is_some_and(|setting| setting.origin == Origin::Flag)
@@ -194,7 +197,8 @@ fn is_conditional(name: &str) -> bool {
     !dependencies(name).is_empty() || OVERRULED.contains(&name)
 }
 
-/// Returns the settings that invalidate the migrated setting `name` when they change.
+/// Returns the settings that `name` depends on. If one of them changes, the value of `name` that was carried over from 0.7.0 stops
+/// applying.
 fn dependencies(name: &str) -> &'static [&'static str] {
     if name == ENDPOINTS {
         return &[ENDPOINTS];

@@ -23,8 +23,8 @@ const HEAD: &str =
 const SIGNERS: &str = "web3signer-url";
 const SIGNER_FILES: &[&str] = &["web3signer-ca-file", "web3signer-cert-file", "web3signer-key-file"];
 
-/// The flags for the validator API's TLS files and address. If one of the files is missing, none of these flags is migrated from 0.7.0 into
-/// `phalanx.toml`. This keeps the API from listening without that file on an address that other machines can reach.
+/// The flags for the validator API's TLS files and address, which are migrated from 0.7.0 into `phalanx.toml` as a group. If one of the
+/// files is missing, none of the flags is migrated. Otherwise the API could be exposed to other machines without its TLS protection.
 const VALIDATOR_API: &[&str] =
     &["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
 
@@ -127,8 +127,8 @@ impl Settings {
         ))
     }
 
-    /// Records in `start` the flags that still have to be migrated. These are the flags that release 0.7.0 remembered between starts, and
-    /// that the current start has reused. The first start that sets a beacon node will move them into `phalanx.toml`.
+    /// Carries the list of flags that still await migration from 0.7.0 over into `start`, the new content of `last-start.toml`. Only the
+    /// flags that this start took from the old file are kept. The first start that sets a beacon node will move them into `phalanx.toml`.
     pub(super) fn postpone_migration(&self, start: &mut LastStart) {
         let Legacy { flags, own_file, .. } = &self.last_start.legacy;
         let is_reused = |name: &&String| {

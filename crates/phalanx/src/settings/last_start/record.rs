@@ -43,9 +43,9 @@ pub(in crate::settings) struct LastStart {
 pub(super) struct Legacy {
     /// The names of the saved flags that release 0.7.0 would reuse at the next start of `phalanx up`.
     pub(super) flags: BTreeSet<String>,
-    /// The beacon nodes, headers and signers that the node's `phalanx.toml` had.
+    /// The beacon node URLs, beacon node HTTP headers and remote signers that the node's `phalanx.toml` set at the last start.
     pub(super) own_file: BTreeMap<String, String>,
-    /// Whether the file comes from a backup.
+    /// Whether `last-start.toml` was restored from a backup.
     pub(super) is_restored: bool,
 }
 
@@ -162,8 +162,8 @@ pub(in crate::settings) fn with_unmigrated_flags(
     Some(start.to_toml())
 }
 
-/// Adds a marker line to the text of a `last-start.toml` that was restored from a backup. When flags that release 0.7.0 remembered are
-/// later moved into `phalanx.toml`, the marker excludes the old machine's network addresses.
+/// Adds a line to `text`, the content of a `last-start.toml`, that marks the file as restored from a backup. The migration from 0.7.0 then
+/// does not copy the old machine's network addresses into `phalanx.toml`.
 pub(in crate::settings) fn mark_restored(text: &mut String) {
     if !text.lines().any(|line| line == OLD_RESTORED) {
         text.insert_str(0, &format!("{OLD_RESTORED}\n"));

@@ -29,7 +29,7 @@ struct Envelope {
     kind: String,
     /// Required, except for validator registrations and builder requests.
     fork_info: Option<ForkInfo>,
-    /// The signing root that the client computed, if given. Web3Signer accepts both spellings of the field name.
+    /// The signing root that the client computed, if given. Web3Signer accepts both `signingRoot` and `signing_root` as the field name.
     #[serde(rename = "signingRoot", alias = "signing_root")]
     signing_root: Option<Root>,
 }

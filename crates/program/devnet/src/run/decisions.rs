@@ -28,7 +28,7 @@ impl Decisions {
         buckets.iter().find(|(_, below)| **below >= rank).map(|(bound, _)| *bound)
     }
 
-    /// Adds the histogram from one node's metrics text.
+    /// Parses the consensus duration histogram in one node's Prometheus `metrics`, and adds its counts to `self`.
     pub(super) fn add(&mut self, metrics: &str) {
         for (duty, bound_ms, count) in metrics.lines().filter_map(bucket) {
             *self.by_duty.entry(duty).or_default().entry(bound_ms).or_default() += count;

@@ -21,7 +21,7 @@ use super::timing::Moments;
 use super::{Foreign, Options, selected};
 use crate::{Error, pace};
 
-/// The number of slots to wait before tallying a slot's duties. An aggregate may miss one block, but not two.
+/// The number of slots to wait before tallying a slot's duties. This gives an aggregate two blocks in which to be included.
 pub(super) const LAG: u64 = 2;
 /// The base time between starting the nodes and genesis, on the reference machine. Half a second per node is added.
 const HEADSTART_SECONDS: u64 = 8;

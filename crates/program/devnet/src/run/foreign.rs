@@ -5,7 +5,7 @@ use std::str::FromStr;
 /// An external program that runs some of the devnet's nodes, such as Charon or another Phalanx build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Foreign {
-    /// The zero-based indices of the nodes that this program runs.
+    /// The zero-based indices of the nodes that are started with `command`.
     pub nodes: Vec<usize>,
     /// The program and its arguments. Each [`PLACEHOLDERS`] name in braces is replaced with the node's value.
     pub command: Vec<String>,

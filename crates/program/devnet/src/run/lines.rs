@@ -38,12 +38,13 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// programs exits.
 pub(super) struct Lines {
     ends: Vec<Arc<End>>,
-    /// The real listen addresses behind the links. Only the proxies should connect to them.
+    /// The addresses on which the nodes and relays really listen. Nodes must not dial them directly, but through the TCP proxies that
+    /// simulate the network.
     targets: Mutex<Vec<SocketAddr>>,
     proxies: Mutex<JoinSet<()>>,
 }
 
-/// One node's end of the simulated links, shared by all its connections.
+/// One node's simulated internet access, with its latency and upload bandwidth. All of the node's connections share it.
 struct End {
     /// This node's contribution to a link's one-way latency. The latency between two nodes is the sum of their two values.
     delay: Duration,
@@ -67,8 +68,8 @@ impl Lines {
         Lines { ends, targets: Mutex::default(), proxies: Mutex::default() }
     }
 
-    /// Opens a simulated link from `node` to `target`, and returns the address for the node to dial. `target` is where `peer` listens, or,
-    /// if `peer` is `None`, a relay halfway between the nodes.
+    /// Opens a simulated link from `node` to `target`, and returns the address for the node to dial. `target` is the listen address of the
+    /// node `peer`. If `peer` is `None`, `target` is a relay, which is simulated as lying halfway between the nodes.
     pub(super) fn open(
         &self,
         node: usize,

@@ -43,7 +43,8 @@ impl Drop for Nodes {
 
 struct Node {
     launch: Launch,
-    /// The alternative program that `Nodes::switch` swaps in.
+    /// How to launch a second program for this node, such as Charon or another Phalanx build. `Nodes::switch` swaps it with `launch` during
+    /// a run.
     other: Option<Launch>,
     environment: Vec<(String, String)>,
     directory: PathBuf,
@@ -394,7 +395,8 @@ impl Surroundings<'_> {
         Ok(arguments.into_iter().chain(flags).collect())
     }
 
-    /// Returns the placeholder values for an external program's command.
+    /// Returns this node's values, such as its index, directory and addresses, to substitute into the command template of an external
+    /// program.
     fn values(&self) -> Values {
         [
             self.index.to_string(),

@@ -144,7 +144,8 @@ impl Options {
         }
     }
 
-    /// Returns the maximum number of nodes that are down at the same time. A node that switches programs counts as briefly down.
+    /// Returns the maximum number of nodes that are down at the same time. A node that is restarted with a different client, such as
+    /// Charon, counts as briefly down.
     pub fn most_dead(&self) -> usize {
         let dead_at =
             |slot: Slot| (0..usize::from(self.nodes)).filter(|node| self.is_dead(*node, slot)).count();
@@ -217,8 +218,8 @@ impl Options {
         if self.foreign(node).is_none_or(Foreign::is_phalanx) { self.signed_by } else { SignedBy::Client }
     }
 
-    /// Returns the clients that a beacon node claims to run: the last matching entry in `clients`, or else a pair that differs from its
-    /// neighbours'.
+    /// Returns the consensus and execution clients that a mock beacon node claims to run. Uses the last matching entry in `clients`. By
+    /// default, the clients rotate, so that consecutive beacon nodes claim different ones.
     pub(super) fn clients_at(&self, node: usize, endpoint: usize) -> Clients {
         let named = self.clients.iter().rfind(|named| named.at.contains(node, endpoint));
         named.map_or(Clients::diverse(node + endpoint), |named| named.clients)
@@ -380,12 +381,11 @@ impl Options {
 
     /// Returns the shortest slot duration that works with the scheduled outages.
     ///
-    /// Each consensus leader that is down costs one round timeout, regardless of the slot duration: one second, or 1.5 seconds for a
-    /// proposal. The block must still arrive in the first third of the slot (the first quarter in Gloas), or the sync committee sees
-    /// different heads. Aggregates and sync contributions get an equally long window after the attestations, and only the next block can
-    /// include them.
+    /// Each consensus leader that is down costs a fixed round timeout: one second, or 1.5 seconds for a proposal. These timeouts must fit
+    /// into a third of a slot, or a quarter in Gloas. A later block makes the sync committee see different heads. Aggregates and sync
+    /// contributions also get a third or a quarter, and only the next block can include them.
     ///
-    /// A run with `distance` options is exempt, because such a run measures whether its slots are long enough.
+    /// A run with simulated network delays (`distance`) is exempt, because it measures whether its slots are long enough.
     fn shortest_slot_ms(&self) -> u64 {
         let parts = if self.fork.is_none() { 3 } else { 4 };
         match self.most_dead() as u64 {

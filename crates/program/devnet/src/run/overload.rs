@@ -8,11 +8,11 @@ use eth::Slot;
 
 /// A slot counts as overloaded if a delay exceeds the slot duration divided by this number.
 const TOLERATED_PART: u32 = 4;
-/// The slot duration of real chains, in milliseconds. It caps the slot duration that is suggested after an overloaded run. The exception is
-/// a run whose slots are longer than half of this, because the suggestion always at least doubles them.
+/// The slot duration of real chains, in milliseconds. After an overloaded run, the devnet suggests longer slots, up to this duration. But
+/// it always suggests at least twice the current duration, even if that exceeds this limit.
 const REAL_SLOT_MS: u64 = 12_000;
 
-/// How much the machine delayed the work of one slot.
+/// How long the nodes and the devnet were kept waiting in one slot because the machine was too busy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Delay {
     /// How long a node was runnable but waiting for a CPU, taking each node's longest-waiting thread and averaging over the nodes. Zero if
@@ -92,7 +92,7 @@ pub(super) struct Overload {
     setting: Setting,
     /// The overloaded slots and the slot after each, whose duties start while the nodes are still catching up.
     affected: BTreeSet<Slot>,
-    /// The number of duties missed in the affected slots.
+    /// The number of duties missed in an overloaded slot, or in the slot after one.
     pub(super) missed: u64,
     worst: Delay,
 }

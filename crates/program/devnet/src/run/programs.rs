@@ -11,18 +11,18 @@ const SENT: &str = "p2p_peer_network_sent_bytes_total{";
 /// The maximum size of a node's metrics text. Larger responses are ignored.
 const METRICS_BYTES: usize = 4 << 20;
 
-/// Statistics for one program, summed over its running nodes.
+/// Statistics for one client implementation, such as Phalanx or Charon, summed over the running nodes that use it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProgramRecord {
-    /// The number of running nodes that use this program.
+    /// The number of running nodes that use this client implementation.
     pub(crate) nodes: u32,
     /// The total CPU time of the program's nodes since the first slot. Like [`ProgramRecord::memory`], only measured on Linux.
     pub(crate) processor: Duration,
     /// The sum of each node's peak memory use, in bytes.
     pub(crate) memory: u64,
-    /// The total bytes that the program's nodes have sent to peers, according to their metrics.
+    /// The total bytes that the nodes of this client implementation have sent to peers, according to their metrics.
     pub(crate) sent: u64,
-    /// The consensus durations at the program's nodes.
+    /// The consensus durations measured by the nodes of this client implementation.
     pub(crate) decisions: Decisions,
 }
 

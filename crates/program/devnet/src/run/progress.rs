@@ -50,7 +50,7 @@ pub enum Progress {
     },
     /// A node switched to a different program.
     Switched {
-        /// The index of the node that switched.
+        /// The index of the node that was restarted with a different program.
         node: usize,
         /// The name of the program that the node now runs.
         program: String,
@@ -59,7 +59,7 @@ pub enum Progress {
     Replacing,
     /// The replacement cluster is running and waiting for its first epoch.
     Waiting {
-        /// The first epoch in which the replacement cluster signs.
+        /// The first epoch in which the new cluster signs. That cluster results from replacing the last operator.
         first: Epoch,
     },
     /// The replacement cluster is now signing, and the old one has been stopped.

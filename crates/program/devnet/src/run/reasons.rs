@@ -26,7 +26,7 @@ const NO_REASON: &str = "no running Phalanx node expected this duty";
 /// The reason shown for a missed exit. Exits never expire, so no node logs one as missed.
 const OPEN_EXIT: &str = "it was not published in time, and the nodes are still trying";
 
-/// The reason shown for a late block. The block was published, so no node logs it as missed.
+/// The reason shown for a late block. It is a fixed text, because the nodes did publish the block, and so log no reason of their own.
 const LATE_BLOCK: &str = "it arrived after attestations were due, so a real chain would orphan it";
 
 /// The reasons for missed duties found in the nodes' logs, keyed by duty and validator key.
@@ -35,7 +35,7 @@ struct Reasons {
     by_duty: BTreeMap<(String, String), Given>,
 }
 
-/// Maps each logged reason (its code and step) to the nodes that logged it.
+/// Maps each reason for missing a duty (its code and step) to the nodes that logged that reason.
 type Given = BTreeMap<String, BTreeSet<usize>>;
 
 /// Returns the reason for each missed duty. A node logs it only when the duty expires, so this waits for up to an epoch.

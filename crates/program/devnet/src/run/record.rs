@@ -9,7 +9,7 @@ use mockchain::WrongVotes;
 pub(super) struct Record {
     /// The expected duties.
     pub(super) due: Vec<Due>,
-    /// The block, if a validator of the cluster proposed it.
+    /// The slot's block, if a validator of the cluster proposed it.
     pub(super) block: Option<BlockRecord>,
     /// The fraction of sync committee signatures included in the next slot's block. `None` if that block is missing.
     pub(super) sync_bits: Option<Fraction>,
@@ -17,7 +17,7 @@ pub(super) struct Record {
     pub(super) right_heads: Option<Fraction>,
     /// The counts of attestations with a wrong head, target or source, if known.
     pub(super) wrong_votes: Option<WrongVotes>,
-    /// Whether arrival times are known. They are not on a real chain.
+    /// Whether the messages' arrival times are known. False on a real chain.
     pub(super) is_timed: bool,
 }
 
@@ -50,7 +50,7 @@ pub(super) struct BlockRecord {
 pub struct Fraction {
     /// The count, out of `whole`.
     pub part: u64,
-    /// The total that `part` is counted against.
+    /// The denominator of the fraction.
     pub whole: u64,
 }
 

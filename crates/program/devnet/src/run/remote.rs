@@ -16,7 +16,7 @@ use crate::inclusion::{BeaconNode, ExpectedDuty, Inclusion};
 
 /// The number of slots within which an attestation must be included, or it counts as missed.
 pub(super) const LAG: u64 = 4;
-/// The report's description of what cannot be observed from a real chain's blocks.
+/// The text in the devnet's final report that lists what cannot be observed from a real chain's blocks.
 pub(super) const NOT_OBSERVED: &str = "aggregates, contributions, builder registrations, which blocks came from builders, and arrival times (not visible in blocks)";
 /// The timeout for each beacon node request.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -143,8 +143,10 @@ impl Remote {
     }
 }
 
-/// Converts a duty that is expected on a remote chain into a `Due`, the devnet's record of one duty. The real arrival time is unknown. If a
-/// block includes the duty's message, the arrival time is set to 0, so that the message counts as having arrived.
+/// Converts a duty on a remote chain into a `Due`, the devnet's record of one duty and its outcome.
+///
+/// A remote chain does not reveal arrival times. So a message that a block includes gets a dummy time of 0, which marks it as having
+/// arrived.
 fn known(kind: DutyKind, duty: &ExpectedDuty) -> Due {
     let arrived_ns = duty.is_included.then_some(0);
     Due {

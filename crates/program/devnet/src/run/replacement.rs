@@ -54,7 +54,8 @@ impl Replacement {
         }))
     }
 
-    /// Starts the new cluster if the ceremony has finished. The old cluster keeps running.
+    /// Advances the replacement of an operator. Once its key ceremony has finished, starts the nodes of the resulting cluster. The old
+    /// cluster keeps running.
     pub(super) async fn proceed(
         self,
         options: &Options,

@@ -38,7 +38,7 @@ pub struct Report {
     pub first: Slot,
     /// The duty totals over all completed slots.
     pub tally: Tally,
-    /// The nodes' reason for each entry of [`Tally::missed`], in the same order.
+    /// Why each duty in [`Tally::missed`] was missed, according to the nodes' logs. Both lists have the same order.
     pub missed: Vec<String>,
     /// A description of the duties that could not be observed on this chain, if any.
     pub not_observed: Option<&'static str>,
@@ -255,7 +255,8 @@ impl Report {
         self.tally.sync_gaps.iter().filter(|(slot, _)| !self.is_explained(*slot))
     }
 
-    /// Returns an "and N more" line if more duties were missed than the `accounted` ones that other lines cover.
+    /// Returns an "and N more" line for the missed duties that the report does not list, if there are any. `accounted` is the number that
+    /// it does list.
     fn unnamed_misses(&self, accounted: u64) -> Option<String> {
         match self.tally.missed_count().saturating_sub(accounted) {
             0 => None,

@@ -6,7 +6,7 @@ use bls::SecretKey;
 
 use crate::Error;
 
-/// What signs with a devnet's key shares: validator clients, the nodes themselves, or remote signers.
+/// Selects who holds a devnet's key shares and signs with them: validator clients, the nodes themselves, or remote signers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SignedBy {
     /// Each node has a separate validator client.
@@ -16,7 +16,7 @@ pub enum SignedBy {
     Own,
     /// Each node uses a remote signer.
     RemoteSigner,
-    /// Each node uses all three kinds of signer, each for some of the validators.
+    /// Each node splits its validators between a validator client, its own keystores and a remote signer.
     Mixed,
 }
 
@@ -29,7 +29,8 @@ enum Signer {
 }
 
 impl SignedBy {
-    /// Returns the signer for a validator at a node. In a mixed cluster, each validator uses every kind of signer at some node.
+    /// Returns the kind of signer that holds this validator's key share at this node. With `Mixed`, the kind rotates from node to node, so
+    /// that every validator is tested with all three.
     fn signer(self, node: usize, validator: usize) -> Signer {
         match self {
             SignedBy::Client => Signer::Client,

@@ -23,7 +23,7 @@ pub struct Duties {
     pub done: u64,
     /// The number of duties whose message arrived after the end of their slot.
     pub late: u64,
-    /// The fraction included in canonical blocks. `None` for duty kinds that blocks do not include.
+    /// The fraction of these duties whose message was included in a canonical block. `None` for duty kinds that blocks do not include.
     pub included: Option<Fraction>,
     /// The time from each duty's start to the arrival of its first valid message.
     pub latencies: Latencies,
@@ -82,7 +82,8 @@ impl Duties {
         self.expected - self.done
     }
 
-    /// Returns true if no duty was missed, and blocks included every duty that they can include.
+    /// Returns true if no duty was missed, and every message was included in a block. Inclusion is only required for duty kinds that go
+    /// into blocks.
     pub fn is_whole(&self) -> bool {
         self.missed() == 0 && self.included.is_none_or(Fraction::is_whole)
     }

@@ -16,8 +16,8 @@ const LATE_NAMED: usize = 16;
 /// Latency and traffic measurements over all completed slots. `Display` prints them as lines of the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Timing {
-    /// The time until each attestation arrived, measured from when a quorum of running nodes had the head, or from when attestations were
-    /// due if that was earlier.
+    /// How long each attestation took to arrive. The clock starts when a quorum of running nodes has the head, or at the latest when
+    /// attestations are due.
     pub(super) attestations: Latencies,
     /// The time from when the first beacon node built a block until the signed block arrived.
     pub(super) blocks: Latencies,
@@ -30,7 +30,7 @@ pub(super) struct Timing {
 /// The times of a slot's events, in nanoseconds into the slot.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Moments {
-    /// The beacon nodes of each node, with their faults in the slot.
+    /// For each cluster node, its mock beacon nodes, with the simulated faults that were active during this slot.
     pub(super) beacon_nodes: Vec<Vec<BeaconNode>>,
     pub(super) built_ns: Option<i64>,
     /// When the block arrived, and when the chain had verified it.

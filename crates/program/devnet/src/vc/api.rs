@@ -50,7 +50,7 @@ pub(super) struct Api {
 }
 
 impl Api {
-    /// Creates a client with a provisional timeout. `with_timeout` sets it to one slot once the slot duration is known.
+    /// Creates a client with a provisional `timeout`. Once the slot duration is known, `with_timeout` changes the timeout to one slot.
     pub(super) fn new(base: Url, timeout: Duration) -> Api {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let http = reqwest::Client::builder()

@@ -49,8 +49,8 @@ async fn run_epoch(session: Arc<Session>, epoch: Epoch, begins: bool) {
     follow_up(session, epoch, begins).await;
 }
 
-/// Fetches the duties for this epoch and the next, and for the current and next sync committee periods. If `begins` is false, fetches only
-/// the missing ones.
+/// Fetches the duties for this epoch and the next, and for the current and next sync committee periods. `begins` is true at the start of an
+/// epoch, and then all of them are refetched. Otherwise only the missing ones are fetched.
 pub(super) async fn fetch_duties(session: &Session, epoch: Epoch, begins: bool) -> Result<(), Failure> {
     let duties = session.client.duties();
     for epoch in [epoch, Epoch(epoch.0 + 1)] {

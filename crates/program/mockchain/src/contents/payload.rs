@@ -1,7 +1,7 @@
 //! Builds execution payloads for Gloas, where they are published separately from their blocks.
 //!
-//! A payload is determined by its parent, except for its fee recipient and its builder. So the mock chain can validate any payload by
-//! comparing it with the expected one.
+//! Mock payloads are deterministic: the parent, the fee recipient and the builder determine everything else. So the mock chain validates a
+//! submitted payload by rebuilding it and comparing the two.
 
 use eth::collection::{ProgressiveBytes, ProgressiveList};
 use eth::containers::gloas::{

@@ -108,9 +108,10 @@ pub struct SyncMemberOutcome {
     pub positions_included: usize,
 }
 
-/// The outcome of a sync committee aggregator's duty. In a subcommittee of fewer than 32 validators, every member aggregates and gets an
-/// entry. A larger subcommittee has one entry per received contribution, or a single entry without an aggregator if none arrived, as in
-/// [`AggregateOutcome`].
+/// The outcome of a sync committee aggregator's duty.
+///
+/// In a subcommittee of fewer than 32 validators, every member aggregates, so each has an outcome. A larger subcommittee has one outcome
+/// per received contribution. If none arrived, it has a single outcome without an aggregator, as in [`AggregateOutcome`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContributionOutcome {
     /// The subcommittee.

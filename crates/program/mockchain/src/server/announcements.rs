@@ -48,7 +48,7 @@ pub(super) async fn register(
     validate_each(&chain, registrations).await
 }
 
-/// Accepts proposer preferences. They use the Gloas format even in the epoch before the fork.
+/// Handles `POST /eth/v1/validator/proposer_preferences`. The request must use the Gloas format, even in the epoch before the fork.
 pub(super) async fn prefer(
     State(chain): Api,
     headers: HeaderMap,

@@ -41,8 +41,10 @@ pub(super) async fn deposit_contract(State(chain): Api) -> Response {
     data(json!({ "chain_id": value("DEPOSIT_CHAIN_ID"), "address": value("DEPOSIT_CONTRACT_ADDRESS") }))
 }
 
-/// Returns the spec constants that the mock beacon node serves. Only the chain of `phalanx rehearsal` reports its own values where they
-/// differ from the preset. Other chains report the preset's values, because validator clients reject any others.
+/// Returns the spec constants that the mock beacon node serves.
+///
+/// These are normally the preset's values, even where the mock chain deviates from them, because validator clients reject any others. Only
+/// the chain of `phalanx rehearsal` reports the values that it really uses.
 fn constants(state: &ChainState) -> BTreeMap<String, String> {
     let (mut constants, scenario) = (state.spec().to_api(), state.scenario());
     if scenario.is_rehearsal {

@@ -12,8 +12,8 @@ use super::reply::ErrorReply;
 use super::{Api, Served};
 use crate::clients::Habit;
 
-/// How long it takes to compute rewards (and, below, to replay a finalized state), in eighths of a slot. Both values are assumed, not
-/// measured.
+/// The simulated time to compute rewards, in eighths of a slot. `REPLAY_STEPS` is the time to replay a finalized state. Neither is based on
+/// measurements.
 const REWARD_STEPS: i64 = 6;
 const REPLAY_STEPS: i64 = 32;
 

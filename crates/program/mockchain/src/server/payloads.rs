@@ -34,7 +34,7 @@ pub(super) async fn produced(
     Ok((consensus_version(fork), response).into_response())
 }
 
-/// The signed payload of a block.
+/// Handles `GET /eth/v1/beacon/execution_payload_envelopes/{id}`, which returns a block's signed execution payload.
 pub(super) async fn published(
     State(chain): Api,
     headers: HeaderMap,

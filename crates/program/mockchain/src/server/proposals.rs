@@ -182,7 +182,8 @@ async fn produce_apart(
     Ok(response)
 }
 
-/// Checks that the request's version matches the slot's fork: v3 before Gloas, and v4 (`is_apart`) from Gloas on.
+/// Checks that a block production request uses the right API version for the slot's fork: v3 before Gloas, and v4 from Gloas on. `is_apart`
+/// is true for a v4 request.
 fn check_generation(chain: &Shared, slot: Slot, is_apart: bool) -> Result<(), ErrorReply> {
     let fork = chain.state().fork_of(slot);
     if (fork >= Fork::Gloas) == is_apart {

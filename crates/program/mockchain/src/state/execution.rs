@@ -29,7 +29,7 @@ impl ChainState {
         Some(block.execution.hash)
     }
 
-    /// Returns the beacon blocks of this payload and of its ancestor payloads, latest first.
+    /// Follows the execution chain back from the block hash `payload`, and returns the beacon block of each payload on it, latest first.
     fn executed_until(&self, payload: Hash32) -> Option<Vec<&Block>> {
         let tip =
             self.tree.latest_first().find(|block| block.execution.hash == payload && block.has_payload())?;

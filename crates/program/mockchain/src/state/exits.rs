@@ -114,8 +114,8 @@ impl ChainState {
         blocks.iter().any(|block| self.tree.is_on_branch(block, tip))
     }
 
-    /// Applies the exits in a block. They stay in effect if the block is dropped by a reorg, because its successors
-    /// include them, too.
+    /// Applies the exits in a block. A reorg that drops the block does not undo them, because the blocks that replace it will include the
+    /// same exits.
     pub(super) fn leave(&mut self, block: Root, slot: Slot, exits: &[SignedVoluntaryExit]) {
         for signed in exits {
             let validator = signed.message.validator_index;

@@ -34,7 +34,8 @@ pub(crate) struct Claim {
     pub(crate) signature: SignatureBytes,
 }
 
-/// Returns `signatures[place]` if that signature is valid. If it is invalid or missing, returns `otherwise` as the error.
+/// Returns the verified signature at index `place` in `signatures`, or the error `otherwise`. `signatures` holds the verification results
+/// for one message, with `None` for an invalid signature.
 pub(super) fn holding(
     signatures: &[Option<Signature>],
     place: usize,

@@ -1,4 +1,5 @@
-//! Simulates forks that the chain considers invalid. They grow by themselves, as if the rest of a large network followed them.
+//! Simulates minority forks for faulty beacon nodes to follow. Their blocks count as invalid, and never become the canonical head. The mock
+//! chain generates these blocks itself, as if the rest of a large network followed the fork.
 
 use std::collections::BTreeMap;
 

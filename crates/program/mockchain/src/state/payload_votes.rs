@@ -92,8 +92,8 @@ impl ChainState {
         Ok(())
     }
 
-    /// Logs a rejection for each validator that has already attested that this block's payload is absent, although the payload did arrive
-    /// in time. Those validators should have waited for the deadline.
+    /// Called when the payload of `block` has arrived in time. Logs as rejected every earlier payload attestation that reported this
+    /// payload as absent. Those validators should have waited for the deadline.
     pub(super) fn name_denials(&mut self, slot: Slot, block: Root) {
         let of_slot = (slot, ValidatorIndex(0))..=(slot, ValidatorIndex(u64::MAX));
         let votes = self.messages.payload_votes.range(of_slot);

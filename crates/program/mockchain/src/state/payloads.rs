@@ -43,8 +43,9 @@ impl ReceivedPayload {
         Slot(self.signed.message.payload.slot_number)
     }
 
-    /// Rejects a duplicate of a known payload if it comes without blobs and the receiving beacon node did not build it. The sender is not
-    /// at fault, because it tries such a submission when its beacon node has not seen the payload yet.
+    /// Rejects a resubmission of a known payload if it has no blobs, and the receiving beacon node did not build it and so lacks them too.
+    ///
+    /// This is not the sender's fault. The sender resubmits a payload if its own beacon node has not seen that payload yet.
     pub(crate) fn check_copy(&self, state: &ChainState) -> Result<(), Rejection> {
         if state.known.contains(self.slot(), &self.fingerprint) {
             self.check_blobs_are_there(state)
@@ -114,8 +115,8 @@ impl ChainState {
         if belong { Ok(block) } else { Err(Rejection::WrongPayload("blobs")) }
     }
 
-    /// Adds the payload of a known block. If it arrived in time, earlier payload attestations that reported it as absent are logged as
-    /// rejected.
+    /// Adds the payload of a known block. If the payload arrived in time, earlier payload attestations that reported it as absent were
+    /// premature, and are logged as rejected.
     fn reveal(&mut self, signed: SignedExecutionPayloadEnvelope, arrived_ns: i64) -> Option<Event> {
         let root = signed.message.beacon_block_root;
         let event = {

@@ -49,7 +49,8 @@ impl ChainState {
         Ok((proposer, Claim { keys: vec![self.key(proposer)?], root, signature: request.randao_reveal }))
     }
 
-    /// The contents of a block on the beacon node's head, with all pending messages. The RANDAO reveal must be valid.
+    /// Selects the contents of a new block on top of the beacon node's head, including all pending messages. The RANDAO reveal must be
+    /// valid.
     pub(crate) fn plan(&self, now_ns: i64, request: &BlockRequest) -> Result<Plan, Rejection> {
         let BlockRequest { node, slot, randao_reveal, graffiti, .. } = *request;
         let parent = self.parent_for(self.head_at(&node, now_ns), slot).ok_or(Rejection::TooLate(slot))?;
@@ -90,11 +91,11 @@ impl ChainState {
         Filling { node: if by_builder { 0 } else { node }, kib: self.scenario.payload_kib }
     }
 
-    /// Records that a beacon node has built a block. `kept` is the unsigned proposal, which is stored for use when the signed block is
+    /// Records that a beacon node has built a block. If `kept` is set, also stores that unsigned block, for use when the signed block is
     /// submitted.
     ///
-    /// Before Gloas, builders' blocks are stored until their epoch is over. From Gloas on, blocks are stored so that their payloads can be
-    /// requested, but only for the latest slot.
+    /// Before Gloas, a builder's block is stored until its epoch ends. From Gloas on, only the latest slot's blocks are stored, so that
+    /// their payloads can be requested.
     pub(crate) fn note_built(
         &mut self,
         request: &BlockRequest,

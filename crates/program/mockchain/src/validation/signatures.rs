@@ -8,7 +8,8 @@ use eth::SignatureBytes;
 use super::super::Shared;
 use super::super::state::Claim;
 
-/// Verifies the claims. Returns each claim's decoded signature, or `None` where it is invalid.
+/// Verifies signatures, each given with its public keys and signing root as a `Claim`. Returns each decoded signature, or `None` where it
+/// is invalid.
 pub(super) async fn verify(shared: &Arc<Shared>, claims: Vec<Option<Claim>>) -> Vec<Option<Signature>> {
     let counted: Vec<bool> =
         claims.iter().map(|claim| claim.as_ref().is_some_and(|claim| !claim.keys.is_empty())).collect();

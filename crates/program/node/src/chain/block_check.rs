@@ -11,8 +11,10 @@ use eth::Root;
 use super::ChainClient;
 
 impl ChainClient {
-    /// Looks up `block` on the beacon nodes, and returns the result as an engine input. `block` is the head of an attestation, or the
-    /// parent of a block, that was put forward for `duty`.
+    /// Looks up `block` on the beacon nodes, and returns the result as an engine input.
+    ///
+    /// `block` comes from a value that was proposed for `duty`. For an attestation it is the head block, and for a block proposal it is the
+    /// parent.
     pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
         let client = self.retrying_client().noting_source();
         let mut check = BlockCheck::new(duty, block, &self.config.spec);

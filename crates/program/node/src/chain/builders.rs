@@ -17,7 +17,7 @@ use super::ChainClient;
 /// The builder settings: the local operator's own, and the list that the cluster has agreed on.
 #[derive(Default)]
 pub(crate) struct Builders {
-    /// Whether builder blocks are enabled, either by the operator or by following the peers.
+    /// Whether builder blocks are enabled. This is the operator's choice, unless `follows_peers` lets the peers' settings decide.
     pub(crate) are_wanted: AtomicBool,
     /// Whether the operator lets the peers' settings decide if builder blocks are enabled.
     pub(crate) follows_peers: bool,
@@ -86,7 +86,8 @@ impl ChainClient {
         requests
     }
 
-    /// Stores signed authorizations until their slot, and announces the proposers to the builders.
+    /// Stores `requests`, which authorize asking builders for bids, until their proposal slots. Also submits each proposer's builder
+    /// preferences to the beacon nodes, for the builders that `requests` name.
     pub(super) async fn submit_builder_requests(
         &self,
         fork: Fork,
@@ -120,7 +121,8 @@ impl ChainClient {
         tokio::task::spawn_blocking(move || store.save());
     }
 
-    /// Returns the names of the builders for which the cluster has no signed authorization for this slot.
+    /// Returns the names of the builders that cannot be asked for a bid in `slot`, because the cluster has not signed the authorization
+    /// that such a request needs.
     pub(super) fn unsigned_builders(&self, slot: Slot) -> Vec<String> {
         let mut requested = self.config.builders.direct();
         requested.retain(|builder| self.config.builder_requests.get(slot, &builder.data).is_none());

@@ -1,12 +1,11 @@
 //! Finds the cluster's blocks, attestations and sync committee messages that are on chain although this node did not publish them.
 //!
-//! Peers may complete a duty without this node, because their partial signatures arrived here late or not at all, or because the local
-//! beacon node accepted nothing. Such a duty is not missed. So before the engine reports the duty's outcome, it gets the same input as if
-//! this node had published it.
+//! Peers may complete a duty without this node: their partial signatures arrived here late or never, or the local beacon node accepted
+//! nothing. Such a duty is not missed. So this module sends the engine a `Published` input before the engine reports the duty's outcome.
 //!
-//! This is the usual case for a block before Gloas, because the node that holds the payload publishes the block. The head event reveals
-//! that block immediately. Without such an event, its header is requested in the last sixth of the slot. The engine reports the duty when
-//! the slot ends.
+//! Before Gloas this is the usual case for a block, because the node that holds the payload publishes the block. A head event reveals that
+//! block immediately. Without a head event, this module requests the block's header in the last sixth of the slot. The engine reports the
+//! duty when the slot ends.
 
 use std::collections::BTreeSet;
 
@@ -19,13 +18,15 @@ use tokio::sync::mpsc;
 
 use super::ChainClient;
 
-/// How long a finding is shown for a validator's block that the cluster did not agree on. It lasts a day, so that the operator does not
-/// miss it.
+/// How long to warn the operator after one of the cluster's validators has proposed a block that the cluster did not agree on. The warning
+/// lasts a day, so that the operator does not miss it.
 const FOREIGN_BLOCK_SHOWN_MS: i64 = 86_400_000;
 
 impl ChainClient {
-    /// Returns a `Published` input for the engine if the new head is the decided block of a pending proposal. Applies only before Gloas,
-    /// because from then on this node publishes the block too.
+    /// Returns a `Published` input for the engine if `head` is the block that the cluster agreed on for a pending proposal. This detects
+    /// that a peer has published the block.
+    ///
+    /// Returns `None` from Gloas on, because this node then publishes the block itself.
     pub(crate) fn proposal_in(&self, head: &Head, open: impl FnOnce() -> Vec<OpenDuty>) -> Option<Input> {
         let spec = &self.config.spec;
         if spec.fork_at(spec.epoch_of(head.slot)) >= Fork::Gloas
@@ -37,8 +38,8 @@ impl ChainClient {
         Some(self.published_by_peer(proposal, head.root))
     }
 
-    /// Returns the `Published` input for a decided block that a beacon node already has. Also starts watching the block, because it may
-    /// still be orphaned.
+    /// Returns the `Published` input for an agreed block that a peer has published and a beacon node already has. Also schedules inclusion
+    /// checks for the block, because it may still be orphaned.
     fn published_by_peer(&self, OpenDuty { duty, keys, .. }: OpenDuty, block: Root) -> Input {
         self.await_block(duty, block);
         Input::Published {
@@ -48,7 +49,8 @@ impl ChainClient {
         }
     }
 
-    /// Searches the slot's block for the pending duties, and reports those that it finds to the engine as published.
+    /// Checks which of the pending duties in `open` were completed on chain by the block in `slot`. Sends the engine a `Published` input
+    /// for each of those duties.
     pub(crate) async fn search_block(self, slot: Slot, mut open: Vec<OpenDuty>, inputs: mpsc::Sender<Input>) {
         // By its root a block is found even if it came too late to become the head, and at any of the beacon nodes.
         if let Some(position) = open.iter().position(|open| open.duty == Duty::new(slot, DutyKind::Proposer))
@@ -104,9 +106,10 @@ impl ChainClient {
         Ok(done)
     }
 
-    /// Checks the on-chain block in this duty's slot, and returns whether it counts as the cluster's proposal. Returns false if the block
-    /// cannot be fetched, or if it differs from `decided`, the block that the cluster agreed on. A block that counts is watched as if this
-    /// node had published it, because it may still be orphaned.
+    /// Returns true if the on-chain block in this duty's slot is accepted as the cluster's proposal. Returns false if the block cannot be
+    /// fetched, or differs from `decided`, the block that the cluster agreed on.
+    ///
+    /// An accepted block may still be orphaned, so it gets the same inclusion checks as a block that this node has published.
     async fn adopt_block(&self, duty: Duty, decided: Option<Root>) -> bool {
         let slot = duty.slot;
         let Ok(Some(block)) = self.config.client.block_if_shown(slot).await else {

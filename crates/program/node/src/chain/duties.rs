@@ -176,7 +176,7 @@ impl ChainClient {
         (kind, response.ok())
     }
 
-    /// Records whether a duties response is empty. Returns true if it is, unless the previous response for this kind of duty was empty too.
+    /// Records whether `response` is empty. Returns true only for the first of consecutive empty responses for this kind of duty.
     fn note_whether_newly_empty(&self, kind: DutyKind, response: &DutiesResponse) -> bool {
         let mut without_duties = self.state.kinds_without_duties.lock();
         if response.is_empty() {

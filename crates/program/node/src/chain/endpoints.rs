@@ -328,9 +328,10 @@ impl ChainClient {
     }
 }
 
-/// Returns two polling intervals: one for the peer count, and one for the client name while that is unknown. On a chain with short slots,
-/// sync status and attestation data already take two requests per slot. Both intervals are then longer, so that they add at most one
-/// request per epoch.
+/// Returns the polling interval for a beacon node's peer count, and the one for its client name while that is unknown.
+///
+/// Both are normally one epoch. On a chain with short slots they are longer, and together add at most one request per epoch. Such a chain
+/// already needs two requests per slot for sync status and attestation data.
 fn slow_intervals(slot: Duration, epoch: Duration) -> (Duration, Duration) {
     if slot < 2 * BETWEEN_POLLS { (2 * epoch, 4 * epoch) } else { (epoch, epoch) }
 }

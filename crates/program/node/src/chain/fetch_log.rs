@@ -8,7 +8,7 @@ use duty::{BeaconNodeId, Duty};
 /// How many duties are remembered. Each kind has at most one in a slot, and requests end within an epoch.
 const KEPT_DUTIES: usize = 256;
 
-/// The outcomes of the requests for recent duties' values, kept so that each duty is logged and measured only once.
+/// Tracks the attempts to fetch each recent duty's data from the beacon nodes, so that each duty is logged and measured only once.
 #[derive(Default)]
 pub(super) struct FetchLog(BTreeMap<Duty, Fetches>);
 
@@ -16,8 +16,8 @@ pub(super) struct FetchLog(BTreeMap<Duty, Fetches>);
 struct Fetches {
     /// The latest error from each beacon node. The key `None` is for a request that was not aimed at a specific node.
     errors: BTreeMap<Option<BeaconNodeId>, String>,
-    /// Whether further errors for this duty go unlogged. Set once a request to a specific beacon node has succeeded, or once the failure of
-    /// all beacon nodes has been logged.
+    /// Whether to stop logging errors for this duty. Either of two events sets this flag: a request to a specific beacon node succeeds, or
+    /// the failure of all beacon nodes is logged.
     is_settled: bool,
     /// The highest value among the blocks fetched for this duty so far, in Gwei.
     best_gwei: Option<u64>,
@@ -36,8 +36,10 @@ impl FetchLog {
         self.fetches_of(duty).is_settled = true;
     }
 
-    /// Records an error. Returns all the errors once per duty, when every beacon node in `in_use` has failed and none has served it. A
-    /// request without a `source` has already tried every available beacon node.
+    /// Records a failed fetch for `duty`. Once every beacon node in `in_use` has failed, returns all their errors, joined for logging.
+    /// Returns `None` if the errors were returned before, or if a beacon node has served the duty.
+    ///
+    /// A `source` of `None` means that the request has already tried every available beacon node.
     pub(super) fn note_failed(
         &mut self,
         duty: Duty,

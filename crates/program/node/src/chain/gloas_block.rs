@@ -20,8 +20,9 @@ const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to keep waiting for the parent block's payload hash after the new block has been built. The two are requested concurrently.
 const PARENT_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// How long to keep waiting for the block request that lists builders, once the fallback request without builders has returned a block. If
-/// both requests return the same block, they finish at nearly the same time.
+/// How long to wait for the block request with builders, after the fallback request without builders has returned a block.
+///
+/// The wait only serves to compare the two blocks. If they are the same, both requests finish at nearly the same time.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether the beacon node has considered the builders' bids for a block.
@@ -34,10 +35,10 @@ pub(super) enum Bids {
 }
 
 impl ChainClient {
-    /// Waits for `production` to return a block. Also returns the hash of the payload that the block's parent committed to, if known. That
-    /// hash needs a separate lookup: a block names the payload that it builds on, but does not say whether that payload is its parent's.
+    /// Waits for `production` to return a block. Also returns the payload hash that the parent block committed to, if known.
     ///
-    /// The parent is nearly always the head, so the head block is fetched concurrently.
+    /// That hash needs a separate lookup. The new block names the payload that it builds on, but that payload may belong to an older block
+    /// than the parent. The parent is nearly always the head, so the head block is fetched concurrently.
     pub(super) async fn with_parents_payload(
         &self,
         client: &Client,
@@ -129,9 +130,10 @@ impl ChainClient {
         Ok(block)
     }
 
-    /// Determines whether builders' bids were lost by using `taken`, the block from the fallback request without builders. Waits for the
-    /// pending `with_builders` request, and records the bids as lost unless it returns the same block. The comparison is needed because
-    /// Teku builds one block per slot and returns it for every request.
+    /// Checks whether the cluster missed out on builders' bids by using `taken`, the block from the fallback request without builders.
+    ///
+    /// Waits for the pending `with_builders` request. If it returns the same block, no bids were missed. Otherwise the bids are recorded as
+    /// lost. The blocks can be the same because Teku builds one block per slot and returns it for every request.
     pub(super) async fn compare_late_block(
         self,
         slot: Slot,

@@ -43,8 +43,8 @@ struct Pacer {
     /// The events waiting to be forwarded: at most one per topic, in order of arrival.
     waiting: Vec<Announcement>,
     delay: Duration,
-    /// The earliest time at which the next event may be forwarded. Each forwarding advances it by `delay`. While events are rare it falls
-    /// into the past, which allows a burst of up to `BURST` events.
+    /// The earliest time at which the next event may be forwarded. Each forwarded event adds `delay`, the interval that the rate limit
+    /// enforces. After an idle period this time is in the past, so up to `BURST` events can be forwarded at once.
     free_at: Instant,
 }
 
@@ -56,7 +56,7 @@ impl Pacer {
         pacer
     }
 
-    /// Returns the lower bound for `free_at`, the time at which the next event may be forwarded. The bound limits the burst after an idle
+    /// Returns how far in the past `free_at`, the earliest time for forwarding the next event, may lie. This limits the burst after an idle
     /// period to `BURST` events.
     fn earliest_free_at(&self, now: Instant) -> Instant {
         now.checked_sub(self.delay * (BURST - 1)).unwrap_or(now)

@@ -17,7 +17,7 @@ use parking_lot::MutexGuard;
 use super::ChainClient;
 use super::pace::{Effort, Pace, Withheld};
 
-/// How many slots after a published block its inclusion is checked for the last time. Reorgs are rarely deeper.
+/// The number of slots between a published block and the last check that it is on chain. Reorgs are rarely deeper.
 const SLOTS: u64 = 6;
 
 /// For how many slots to keep checking a published block while no beacon node can say whether it is on chain.
@@ -83,8 +83,8 @@ impl ChainClient {
         }
     }
 
-    /// Searches the next few blocks before `head` for the awaited messages. The head itself is skipped, because it is the block most likely
-    /// to be reorged out.
+    /// Advances the inclusion check by a few blocks, looking for published messages that have not been seen on chain yet. Stops before
+    /// `head`, because that block is the most likely to be reorged out.
     async fn search_before(&self, head: Slot, pace: &mut Pace) -> Result<(), Withheld> {
         for _ in 0..BLOCKS_A_SLOT {
             let next = self.awaited().values().map(|awaited| awaited.next).min();
@@ -97,7 +97,8 @@ impl ChainClient {
         Ok(())
     }
 
-    /// Searches the block in `slot` for the awaited messages. The inner error says why the beacon node could not provide the data.
+    /// Searches the block in `slot` for published messages that have not been seen on chain yet. The inner error says why the beacon node
+    /// could not provide the data.
     async fn search(&self, slot: Slot, pace: &mut Pace) -> Result<Result<(), String>, Withheld> {
         let block = match pace.request(Effort::Block, Box::pin(self.config.client.contents_at(slot))).await? {
             AtSlot::Block(block) => Some(block),

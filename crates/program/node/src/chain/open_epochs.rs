@@ -35,16 +35,17 @@ enum Request {
 }
 
 struct OpenEpoch {
-    /// Distinguishes this attempt from an earlier one that a reorg has made obsolete.
+    /// Identifies the current attempt to fetch the epoch's duties, to tell it from an earlier attempt that a reorg has made obsolete.
     attempt: u64,
-    /// The dependent root of the epoch's attester duties, if the head provided it when this attempt to fetch the duties started.
+    /// The dependent root of the epoch's attester duties, taken from the head when the current fetch started. `None` if the head did not
+    /// provide it.
     dependent_root: Option<Root>,
     first_requested_in: Slot,
     last_requested_in: Slot,
     requests: BTreeMap<DutyKind, Request>,
 }
 
-/// The epochs for which some kinds of duty have no response yet, with the state of each request.
+/// The epochs whose duties are still being fetched from the beacon nodes, with the state of the request for each kind of duty.
 #[derive(Default)]
 pub(super) struct OpenEpochs {
     epochs: BTreeMap<Epoch, OpenEpoch>,

@@ -1,15 +1,12 @@
-//! Schedules optional beacon node requests, which no duty depends on. Some beacon nodes do nothing else while they compute such a response,
-//! so four rules apply.
+//! Schedules optional beacon node requests, meaning those that no duty depends on. Some beacon nodes do nothing else while they serve such
+//! a request, so four rules apply:
 //!
-//! Each task sends its requests one at a time, in the last sixth of a slot.
-//!
-//! Operators take turns, slot by slot, to send requests that need a beacon state. So no more of the cluster's beacon nodes are busy at once
-//! than the cluster can tolerate failing.
-//!
-//! A response that runs into the next slot starts a backoff of several epochs, unless the beacon node served a cheap test request in the
-//! meantime.
-//!
-//! No state is requested that the beacon node would have to replay.
+//! - Each task sends its requests one at a time, in the last sixth of a slot.
+//! - Operators take turns, slot by slot, to send requests that need a beacon state. So the cluster never has more busy beacon nodes than it
+//!   can afford to lose.
+//! - If a request lasts into the next slot, optional requests pause for several epochs. The exception is a beacon node that stays
+//!   responsive, which it shows by serving a cheap probe request in the meantime.
+//! - No state is requested that the beacon node would have to replay.
 
 use std::time::Duration;
 
@@ -19,10 +16,11 @@ use qbft::PeerIndex;
 use super::ChainClient;
 use crate::config::OptionalRequests;
 
-/// The budget for optional requests in one slot: twelve large requests, or 48 small ones.
+/// The budget per slot for beacon node requests that no duty depends on: twelve large requests, or 48 small ones.
 const EFFORT_A_SLOT: u32 = 48;
 
-/// How far a response may run into the next slot without causing a backoff. A block seldom arrives earlier than this.
+/// How long after the start of the next slot the response to an optional request may arrive without causing a backoff. That slot's block
+/// seldom arrives within this time.
 const TOLERATED_NS: i64 = 1_000_000_000;
 
 /// The initial and the maximum backoff, in epochs.
@@ -37,7 +35,7 @@ const RECENT_EPOCHS: u64 = 2;
 pub(crate) enum Effort {
     /// A cheap request, for which the beacon node only looks up a header or its checkpoints.
     Lookup,
-    /// The beacon node loads a whole block, or the committees of its head state.
+    /// A medium request, for which the beacon node loads either a whole block or the committees of its head state.
     Block,
     /// The beacon node may have to load or compute a state from this epoch.
     State(Epoch),
@@ -56,7 +54,8 @@ pub(crate) enum Withheld {
     OldState,
 }
 
-/// This operator's index and the cluster size, which determine when it is this node's turn to send heavy requests or to restart.
+/// This operator's index and the cluster size. Nodes use them to take turns at restarting, and at sending expensive beacon node requests,
+/// so that they are not all unavailable at once.
 #[derive(Clone, Copy)]
 pub(crate) struct Turn {
     pub(crate) me: PeerIndex,
@@ -64,9 +63,11 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Whether it is this operator's turn in `slot` to send requests that need a beacon state. No requests are sent in an epoch's last
-    /// slot, so the order rotates each epoch to keep that slot from always falling to the same operators. Always true if epochs are too
-    /// short to take turns, as in a rehearsal.
+    /// Whether this operator may, in `slot`, send requests that make the beacon node load a state. Operators take turns. Always true if
+    /// epochs are too short for that, as in a rehearsal.
+    ///
+    /// Nobody sends requests in the last slot of an epoch. The order of turns shifts every epoch, so that the same operators do not always
+    /// lose their turn.
     fn has(self, slot: Slot, spec: &Spec) -> bool {
         let groups = self.nodes.div_ceil(qbft::faults(self.nodes).max(1)) as u64;
         spec.slots_per_epoch <= groups
@@ -75,7 +76,7 @@ impl Turn {
     }
 }
 
-/// The latest backoff for optional requests: its length, and the epoch in which it ends.
+/// The latest pause of the beacon node requests that no duty depends on: its length, and the epoch in which it ends.
 #[derive(Clone, Copy, Default)]
 struct BackoffWindow {
     epochs: u64,
@@ -97,9 +98,9 @@ pub(crate) struct Pace {
     chain: ChainClient,
     /// The remaining request budget for this slot.
     left: u32,
-    /// Until when requests may begin, in nanoseconds since genesis.
+    /// The deadline for starting an optional request in this slot, in nanoseconds since genesis. Later requests wait for another slot.
     until_ns: i64,
-    /// The duration of the slowest recent request for a state, in nanoseconds.
+    /// How long the next `Effort::State` request is expected to take, in nanoseconds. Based on the slowest recent one.
     expected_ns: i64,
     backoff: BackoffWindow,
     max_backoff: u64,
@@ -122,14 +123,15 @@ impl Pace {
         Pace { max_backoff: epochs, ..self }
     }
 
-    /// Creates a `Pace` for tests, with no request budget or time window. Operators still take turns, so it is only free of delays in a
-    /// single-operator cluster.
+    /// Creates a request scheduler for tests, with no request budget or time window. A request for a beacon state still waits for this
+    /// operator's turn, unless the cluster has only one operator.
     #[cfg(test)]
     pub(crate) fn unlimited(chain: ChainClient) -> Pace {
         Pace { left: u32::MAX, until_ns: i64::MAX, ..Pace::new(chain) }
     }
 
-    /// Waits for the last sixth of the next slot that is suitable for optional requests, and returns that slot.
+    /// Waits for the next time window for requests that no duty depends on, and returns its slot. The window is the last sixth of a slot.
+    /// The last slot of an epoch and the slot before one of the cluster's proposals are skipped.
     pub(crate) async fn next_slot(&mut self) -> Slot {
         let spec = &self.chain.config.spec;
         loop {
@@ -146,8 +148,8 @@ impl Pace {
         }
     }
 
-    /// Checks whether a request for a beacon state from `epoch` may be sent in epoch `now`. Fails if optional requests are disabled or
-    /// backing off, or if the state is older than the operator's setting allows.
+    /// Checks whether a request for a beacon state from `epoch` may be sent in epoch `now`. Fails if the operator has disabled the requests
+    /// that no duty depends on, if those requests are backing off, or if the state is older than the operator's setting allows.
     pub(crate) fn allows(&self, epoch: Epoch, now: Epoch) -> Result<(), Withheld> {
         match self.chain.config.optional_requests {
             OptionalRequests::Off => Err(Withheld::Off),
@@ -157,9 +159,11 @@ impl Pace {
         }
     }
 
-    /// Waits until an optional request may be sent, then sends it. Returns `Withheld` if the settings or a backoff forbid the request. An
-    /// `Effort::Lookup` request is never forbidden, since the caller may need it to make use of an expensive response that has already
-    /// arrived.
+    /// Waits for a time at which `request` will not disturb any duty, then sends it. Returns `Withheld` if the settings or a backoff forbid
+    /// the request.
+    ///
+    /// An `Effort::Lookup` request is never forbidden. It is cheap, and without it the result of an earlier, expensive request might be
+    /// wasted.
     pub(crate) async fn request<T>(
         &mut self,
         effort: Effort,
@@ -168,8 +172,10 @@ impl Pace {
         self.request_with_probe(effort, request, async { false }).await
     }
 
-    /// Like `request`, but also sends a cheap `probe` to the same beacon node if the next slot starts before the response arrives. If the
-    /// probe succeeds in time, the beacon node can serve duties alongside the slow request.
+    /// Waits for a suitable time and sends `request`, like the method `request`. If the next slot starts before the response arrives, also
+    /// sends the cheap `probe` to the same beacon node.
+    ///
+    /// A probe that succeeds in time prevents a backoff, because it shows that the slow request does not block duties.
     pub(crate) async fn request_with_probe<T>(
         &mut self,
         effort: Effort,
@@ -223,7 +229,8 @@ impl Pace {
         }
     }
 
-    /// Starts a backoff for optional requests if the response, which arrived at `now_ns`, ran too far into the next slot.
+    /// Starts a backoff for optional requests if a response that arrived at `now_ns` was too late. The limit is normally `TOLERATED_NS`
+    /// after the start of the next slot, or a whole slot with `OptionalRequests::All`.
     fn note_response(&mut self, now_ns: i64) {
         let config = &self.chain.config;
         let slot_ns = config.spec.slot_duration_ns();

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-/// The timeout for retrying the failed requests of a fetch that needs several. The successful responses are held back during the retry.
+/// The timeout for retrying the requests that failed, when a duty's data needs several requests. The successful responses are held back
+/// during the retry.
 const SECOND_TRY: Duration = Duration::from_millis(500);
 
 /// Fetches a duty's data that needs several requests, such as one aggregate per committee. Requests all parts concurrently, and returns

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 pub(crate) struct Progress {
     /// The latest slot for which attestations have been published.
     pub(crate) attested: watch::Sender<Slot>,
-    /// The latest head that peers had before the local beacon node, for the event streams of validator clients.
+    /// The latest head that peers saw before the local beacon node did. It is forwarded to the validator clients' event streams.
     pub(crate) peers_head: watch::Sender<Option<duty::Head>>,
     slashed: Mutex<BTreeSet<ValidatorIndex>>,
 }

@@ -16,8 +16,8 @@ use super::ChainClient;
 /// The backoff after a submission that no beacon node accepted or rejected.
 const BACKOFF: Backoff = Backoff::between_ms(250, 4_000);
 
-/// The backoff for resubmitting a signed message that a beacon node has rejected. The message may really be invalid, so there are few
-/// attempts.
+/// The backoff for resubmitting a signed message that a beacon node has rejected. The message may really be invalid, so the delay grows
+/// large, which leaves few attempts.
 const REJECTION_BACKOFF: Backoff = Backoff::between_ms(250, 128_000);
 
 impl ChainClient {
@@ -88,7 +88,7 @@ impl ChainClient {
         accepted
     }
 
-    /// Submits the signatures until a preferred beacon node accepts or rejects them, or until they expire.
+    /// Submits the signatures until they expire, or until one of the top-ranked beacon nodes accepts or rejects them.
     async fn submit_with_retries(
         &self,
         duty: Duty,
@@ -206,8 +206,10 @@ impl ChainClient {
         }
     }
 
-    /// Returns a client that records each beacon node's publication result in the status. The overall result could hide a beacon node that
-    /// cannot publish, because a submission also counts as successful when that beacon node receives the same message from a peer.
+    /// Returns a client that records in the status whether each beacon node published successfully.
+    ///
+    /// The overall result could hide a beacon node that cannot publish. If that beacon node receives the same message from a peer, the
+    /// submission still counts as successful.
     fn remembering_results(&self, client: &Client, duty: Duty) -> Client {
         let observed = Arc::clone(&self.config.status);
         client.observing_publications(move |position, result| {

@@ -10,8 +10,8 @@ const HEADS: u8 = 3;
 pub(super) struct Silence {
     announced: Option<Slot>,
     polled: Option<Slot>,
-    /// The number of consecutive heads that had no event while the stream counts as working, or had one while it counts as silent.
-    /// `is_silent` flips when this reaches `HEADS`.
+    /// The number of consecutive polled heads that contradict `is_silent`. While `is_silent` is false, these are heads without an event.
+    /// While it is true, they are heads with an event. `is_silent` flips when the count reaches `HEADS`.
     contrary: u8,
     pub(super) is_silent: bool,
 }
@@ -21,8 +21,10 @@ impl Silence {
         self.announced = Some(head);
     }
 
-    /// Records the head from a sync status poll, and returns whether `is_silent` changed. A head is assessed only once the next one is
-    /// polled, because its event may still be in transit.
+    /// Records the head from a sync status poll. Returns true if this changes `is_silent`, the verdict that the event stream is not
+    /// delivering head events.
+    ///
+    /// A head's event may still be in transit. So the event only counts as missing once a later head has been polled.
     pub(super) fn note_polled_head(&mut self, head: Slot) -> bool {
         let Some(previous) = self.polled.replace(head) else { return false };
         if head <= previous {

@@ -89,7 +89,8 @@ impl Wanted {
         self.exited = validators.iter().filter(has_exited).map(|validator| validator.index).collect();
     }
 
-    /// Notes that the endpoint's event stream was opened.
+    /// Records that the endpoint's event stream was opened or reopened. The beacon node may have restarted and lost its subscriptions, so
+    /// this causes them to be resent.
     pub(super) fn connected(&mut self, position: usize) {
         *self.connections.entry(position).or_default() += 1;
     }
@@ -204,16 +205,17 @@ impl ChainClient {
         self.update_wanted(|wanted| wanted.set_attesters(epoch, duties, &self.config.spec));
     }
 
-    /// Schedules these validators' attestation subnet subscriptions to be resent just before they propose.
+    /// Schedules each proposer's attestation subnet subscriptions to be resent just before its proposal. From Gloas on, Prysm prepares
+    /// payloads only for validators that it knows from a subscription.
     pub(super) fn subscribe_proposers(&self, proposers: &[ProposerSlot]) {
         self.update_wanted(|wanted| {
             wanted.proposers.extend(proposers.iter().map(|each| (each.slot, each.validator)))
         });
     }
 
-    /// Subscribes the cluster's members of an epoch's sync committee.
+    /// Subscribes the cluster's members of an epoch's sync committee to their subnets, and returns those members.
     ///
-    /// Returns those members, with any positions that this response has omitted.
+    /// `response` may omit some committee positions, so it is merged with earlier responses.
     pub(super) fn subscribe_sync_members(&self, epoch: Epoch, response: Vec<SyncDuty>) -> Vec<SyncDuty> {
         let spec = &self.config.spec;
         let indices = self.known_indices();

@@ -17,7 +17,8 @@ use super::ChainClient;
 use super::pace::{Effort, Pace};
 use super::subscriptions::next_period;
 
-/// The deposit queue is read once per epoch while it is short. The interval grows by one epoch for every this many queued deposits.
+/// The number of queued deposits that adds one epoch to the interval between reads of the deposit queue. A short queue is read once per
+/// epoch.
 const DEPOSITS_PER_EXTRA_EPOCH: usize = 4_000;
 
 /// The maximum interval between reads of one of the chain's queues, such as the pending deposits. In epochs, and about an hour.
@@ -31,7 +32,8 @@ const NAMED: usize = 3;
 struct Due {
     deposits: Epoch,
     departures: Epoch,
-    /// How many validators were exiting or awaiting withdrawal at the last check.
+    /// How many validators were exiting or awaiting withdrawal when they were last counted. If the number rises, their exit and withdrawal
+    /// data is read without waiting for `departures`.
     leaving: usize,
 }
 

@@ -56,9 +56,11 @@ impl ValidatorQuery {
         is_any_leaving
     }
 
-    /// Returns the recently slashed validators: those that are still active, or that this process has previously seen unslashed. A recent
-    /// slashing stops the cluster's other validators. Older ones are ignored, so that they do not stop a cluster that has just been
-    /// upgraded.
+    /// Returns the recently slashed validators. A slashing counts as recent if the validator is still active, or if this process saw the
+    /// validator before the slashing.
+    ///
+    /// A recent slashing stops the cluster's other validators. Older ones are ignored, so that a slashing from long ago does not stop a
+    /// cluster after a software upgrade.
     fn recently_slashed(&self, validators: &[Validator]) -> BTreeSet<ValidatorIndex> {
         let mut once_unslashed = self.once_unslashed.lock();
         let with = |is_slashed| {
@@ -172,7 +174,8 @@ impl ChainClient {
         *self.state.indices.lock() = indices.collect();
     }
 
-    /// Stops the duties of validators that are slashed on chain, and reports recent slashings to the brake.
+    /// Stops the duties of validators that are slashed on chain. Also reports recent slashings to the brake, which stops the cluster's
+    /// other validators.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
         let is_new = self.state.progress.set_slashed(slashed.clone().map(|validator| validator.index));

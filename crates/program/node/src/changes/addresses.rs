@@ -27,7 +27,7 @@ type ByNode = BTreeMap<String, Vec<String>>;
 /// The address file. It overrides `--p2p-peers` after operators have been added, removed or replaced.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct AddressFile {
-    /// The addresses of the operators that have joined or changed their position.
+    /// The addresses of the operators that have joined the cluster, or whose peer index has changed.
     addresses: ByNode,
     /// The outdated entries of `--p2p-peers`. Each names an operator by position, but that position now belongs to another operator.
     outdated: BTreeSet<String>,
@@ -46,7 +46,8 @@ pub(crate) fn of(config: &Config, operators: &[Operator]) -> Vec<PeerAddress> {
     AddressFile::read(&config.data.path(names::PEER_ADDRESSES)).merge_with_cli(&config.p2p_peers, operators)
 }
 
-/// Writes the peer address file for the next cluster lock. No file is needed if the operators stay the same.
+/// Writes the file of peer addresses that will override `--p2p-peers` once the next cluster lock takes effect. No file is needed if the
+/// operators stay the same.
 pub(super) fn prepare(
     config: &Config,
     lock: &Lock,
@@ -85,7 +86,8 @@ pub(super) fn next_file(
     Some(serde_json::to_vec_pretty(&new_file).expect("texts always make JSON"))
 }
 
-/// Returns the addresses of the lock's operators, keyed by node key. `is_next_lock` is true if `lock` is the node's next lock.
+/// Returns the addresses of the lock's operators, keyed by node key. `is_next_lock` is true if `lock` is about to replace the node's
+/// current cluster lock.
 pub(crate) fn by_node(config: &Config, lock: &Lock, is_next_lock: bool) -> ByNode {
     let operators = lock.operators().unwrap_or_default();
     // The next lock has its own file of addresses only if the change replaces or moves operators.
@@ -139,13 +141,13 @@ impl AddressFile {
         addresses
     }
 
-    /// Returns the address file as it must be after the operators change from `before` to `after`.
+    /// Returns the new address file for a change of operators from `before` to `after`.
     ///
-    /// An entry of `--p2p-peers` (`cli_peers`) names an operator by its position. If that position goes to another operator, the entry is
-    /// *outdated*, and must no longer be used. The new file has two parts:
+    /// An entry of `--p2p-peers` (`cli_peers`) names an operator by peer index. The entry is *outdated* if that index goes to another
+    /// operator. The new file lists:
     ///
-    /// - the outdated entries of `--p2p-peers`, listed so that the node ignores them;
-    /// - the remaining operators' addresses, except those that `--p2p-peers` still supplies.
+    /// - the outdated entries, which the node must ignore;
+    /// - the remaining operators' addresses, unless `--p2p-peers` still supplies them.
     fn after_change(
         &self,
         cli_peers: &[PeerAddress],

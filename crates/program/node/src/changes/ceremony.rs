@@ -44,7 +44,8 @@ pub(super) enum Ended {
 enum Finished {
     /// The ceremony gave this node the new cluster lock.
     NewLock,
-    /// This operator leaves the cluster, and so gets no new lock. The field is the last epoch of the old key shares, as in [`Ended::Left`].
+    /// This operator leaves the cluster, and so gets no new lock. The field is the last epoch in which the old key shares may sign, as in
+    /// [`Ended::Left`].
     Left(Option<Epoch>),
 }
 
@@ -109,7 +110,8 @@ impl Ceremony {
         self.context.lock_rotation().journal().exists()
     }
 
-    /// Records on disk that the suggestion's ceremony has begun. The next call of [`Ceremony::poll`] starts the ceremony's task.
+    /// Records on disk that the key ceremony for the suggested cluster change `id` has begun. The next call of [`Ceremony::poll`] starts
+    /// the ceremony's task.
     pub(super) fn begin(&mut self, id: Id) -> Result<(), store::Error> {
         self.context.lock_rotation().begin(id, &self.context.lock)?;
         // Rebuild `self` as a restart would. `Ceremony::new` reads the `id` that was just written to disk.
@@ -128,8 +130,8 @@ impl Ceremony {
         Ok(())
     }
 
-    /// Polls the ceremony for the suggestion in `entry`, and starts or resumes the ceremony if needed. Returns `Some` if the ceremony has
-    /// ended but has given this node no new cluster lock.
+    /// Polls the key ceremony for the suggested cluster change in `entry`, and starts or resumes the ceremony if needed. Returns `Some` if
+    /// the ceremony has ended without a new cluster lock for this node.
     pub(super) fn poll(&mut self, entry: Option<&Entry>) -> Option<Ended> {
         // If this node has missed the end of the ceremony, its operator can copy the new cluster lock from a peer to the path
         // `finished_lock()`. The ceremony's background task then finishes with that lock.
@@ -171,11 +173,10 @@ impl Ceremony {
         None
     }
 
-    /// Polls the ceremony's task. Returns `Some` if the ceremony has ended without a new lock for this node. Returns `None` while the
-    /// ceremony is running, and also once the node has the new lock.
+    /// Polls the ceremony's task. Returns `Some` only if the ceremony has ended without a new lock for this node.
     ///
-    /// The operator can copy the new lock from a peer manually. The task only checks for that copy when it starts, so this function aborts
-    /// the task if the copy appears later.
+    /// The operator can copy the new lock from a peer by hand, but the task only looks for that copy when it starts. So if the copy appears
+    /// later, this function aborts the task, and the next poll starts a new one.
     fn poll_task(&mut self, was_lock_copied_by_hand: bool) -> Option<Ended> {
         let running = self.running.as_mut()?;
         let is_copied_lock_new = was_lock_copied_by_hand && !running.was_lock_copied_by_hand;
@@ -280,10 +281,10 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
     Some(handover.last_epoch)
 }
 
-/// Cancels `call_off` shortly before the old key shares expire, which makes the ceremony abort.
+/// Aborts the ceremony, by cancelling `call_off`, shortly before the last epoch in which the old key shares may sign.
 ///
-/// If this node has already signed the new lock, a peer might have the complete lock. In that case the ceremony keeps running, and this
-/// function logs an error once per epoch until the operator acts.
+/// The ceremony keeps running if this node has already signed the new lock, because a peer might have the complete lock. This function then
+/// logs an error once per epoch until the operator acts.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;
@@ -344,7 +345,7 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
     }
 }
 
-/// Checks that this node can begin a ceremony for `content`.
+/// Checks that this node can begin a key ceremony for the cluster change that `content` describes.
 fn check_ready_for_ceremony(context: &Context, content: &Content) -> Result<(), setup::Error> {
     // The change will replace the files at these paths, such as the lock and the keystores.
     let paths = context.config.replaced_paths();

@@ -19,7 +19,8 @@ const WARNINGS_MAX_AGE: Duration = Duration::from_secs(5);
 pub(super) struct Details {
     /// The description of what each suggestion changes. Built only once, because that involves checking every operator's record.
     descriptions: BTreeMap<Id, Vec<String>>,
-    /// The warnings that can change while a suggestion is pending, with the time at which they were computed.
+    /// The cached warnings about each pending cluster change, with the time at which they were computed. They depend on the current state,
+    /// such as a validator that is already exiting, and so they expire.
     warnings: BTreeMap<Id, (Instant, Vec<String>)>,
 }
 
@@ -52,7 +53,7 @@ impl Details {
         lines
     }
 
-    /// Forgets the suggestions for which `is_known` is false.
+    /// Drops the cached descriptions and warnings of each suggested cluster change for which `is_known` is false.
     pub(super) fn retain(&mut self, is_known: impl Fn(&Id) -> bool) {
         self.descriptions.retain(|id, _| is_known(id));
         self.warnings.retain(|id, _| is_known(id));

@@ -17,7 +17,8 @@ use tokio::time::Instant;
 
 use super::context::Context;
 
-/// The name and version of the subprotocol that syncs the suggestion pool.
+/// The name and version of the side channel on which peers sync suggested cluster changes and their approvals. It runs over the node's
+/// existing connections.
 const SUBPROTOCOL: &str = "changes/1";
 
 /// The interval between queries to a peer when neither side has new messages. Polling continues only in case a message was lost.
@@ -42,7 +43,7 @@ pub(super) struct Exchange {
     peers: BTreeMap<PeerIndex, Peer>,
     /// The query built by the last call to `query_if_due`. A query lists the node's signed messages, so any new message changes it.
     previous_query: Option<Query>,
-    /// The builders that the peers have reported in their queries.
+    /// The builders that each peer has reported. A peer includes them in every `Query` that it sends to sync suggested cluster changes.
     builder_reports: PeerReports,
 }
 
@@ -87,7 +88,8 @@ impl Exchange {
         }
     }
 
-    /// Responds to a peer's query, or adds the signed messages in a peer's response to the suggestion pool.
+    /// Handles one step of syncing suggested cluster changes with a peer: responds to the peer's query, or stores the signed messages from
+    /// the peer's response.
     pub(super) fn handle(&mut self, event: Event, stored: &mut StoredPool) -> Result<(), store::Error> {
         match event {
             Event::Query(query) => {
@@ -98,7 +100,8 @@ impl Exchange {
         }
     }
 
-    /// Sends a peer the signed messages that it is missing. The request body is a [`Query`], which lists the messages that the peer has.
+    /// Sends a peer the signed messages about cluster changes, such as suggestions and approvals, that the peer is missing. The request
+    /// body is a [`Query`], which lists the messages that the peer has.
     fn respond_to_query(&mut self, request: joining::Query, pool: &SuggestionPool) {
         let Ok(query) = serde_json::from_slice::<Query>(&request.bytes) else { return };
         // If the peer has messages that we are missing, query it sooner.
@@ -111,8 +114,8 @@ impl Exchange {
         request.respond(response);
     }
 
-    /// Adds the signed messages in a peer's response to the suggestion pool, and persists the new ones. `response` is `None` if the peer
-    /// did not respond.
+    /// Adds a peer's signed messages about cluster changes to `stored`, and persists the new ones. `response` is `None` if the peer did not
+    /// respond.
     fn store_response(
         &mut self,
         from: PeerIndex,

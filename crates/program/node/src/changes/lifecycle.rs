@@ -105,8 +105,10 @@ pub(super) async fn run(
     }
 }
 
-/// Returns true if any suggested change is still open. If so, the caller must poll the data directory. The operator may approve a ceremony,
-/// for which the node must leave its sandbox, and the directory watcher does not cover the ceremony's files.
+/// Returns true if any suggested cluster change is still open. If so, the caller must poll the data directory.
+///
+/// The operator may approve a key ceremony at any time, and the node must then leave its sandbox. The directory watcher would miss this,
+/// because it does not cover the ceremony's files.
 fn has_open_change(context: &Context) -> bool {
     context.status.read(|state| state.changes.iter().any(|change| !change.is_closed))
 }

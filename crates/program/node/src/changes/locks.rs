@@ -56,8 +56,8 @@ impl Locks {
         summaries
     }
 
-    /// Loads the next lock once a ceremony or a recovery has produced it. Marks the lock as unverified if its file has changed since the
-    /// verification.
+    /// Loads the cluster lock that will replace the current one, once a key ceremony or a recovery from peers has produced it. Marks that
+    /// lock as unverified if its file has changed since `verify_next` checked it.
     pub(super) fn refresh_next(&self, lock_rotation: &LockRotation) -> Result<(), store::Error> {
         if self.next().is_none()
             && let Some(next) = lock_rotation.next_lock()?

@@ -1,9 +1,14 @@
-//! The recovery protocol (docs/protocol/recovery.md). Current and past nodes of the cluster exchange two things: proofs that a lock was
-//! replaced, and *share bundles*, which are encrypted copies of a node's key shares.
+//! The recovery protocol (docs/protocol/recovery.md). Current and past nodes of the cluster use it to exchange:
 //!
-//! Connected peers use a subprotocol that works even if their key shares differ. Disconnected peers and removed nodes might reject this
-//! node's key, so this node connects to them briefly under a separate identity. Such a connection is called a *visit*. Each exchange
-//! updates both sides, because sometimes only one side can dial the other.
+//! - proofs that a cluster lock was replaced;
+//! - *share bundles*, which are encrypted copies of a node's key shares.
+//!
+//! Connected peers use a side channel on their connection, which works even if their key shares differ.
+//!
+//! Disconnected peers and removed nodes might reject this node's identity key. So this node connects to them briefly under a second key,
+//! which is called a *visit*.
+//!
+//! Each exchange updates both sides, because sometimes only one side can dial the other.
 
 mod catch_up;
 mod messages;
@@ -78,7 +83,8 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
 }
 
 impl RecoveryProtocol {
-    /// Loads the stored share bundles, and adopts any bundle that the operator supplied with `restore --parcel`. This can be slow.
+    /// Loads the stored share bundles, which are encrypted copies of nodes' key shares. Also adopts any bundle that the operator supplied
+    /// with `restore --parcel`. This can be slow.
     pub(super) fn open(context: Arc<Context>) -> RecoveryProtocol {
         let locks = Arc::new(Locks::open(&context.config.data, &context.lock));
         let catch_up = CatchUp::new(Arc::clone(&context), locks.present.generation);
@@ -130,7 +136,8 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Handles a request of the recovery protocol. Returns the response, or `None` if the request is malformed or refused.
+    /// Handles another node's request to exchange encrypted copies of key shares, or proofs that a cluster lock was replaced. Returns the
+    /// response, or `None` if the request is malformed or rejected.
     fn handle(&self, from: &NodePublicKey, request: &[u8]) -> Option<Vec<u8>> {
         match serde_json::from_slice(request).ok()? {
             // The peer wants to know whether `locks` were replaced. Respond with this node's replacement proofs, and in turn list the locks
@@ -158,8 +165,10 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Keeps exchanging lock replacement proofs and share bundles with one peer. An exchange starts on each new connection, and whenever
-    /// this node has a new proof or a new bundle of its own. Otherwise it repeats at growing intervals.
+    /// Keeps two things in sync with one peer: proofs that a cluster lock was replaced, and encrypted copies of key shares.
+    ///
+    /// An exchange starts on each new connection, and whenever this node has a new proof or a new copy of its own shares. Otherwise it
+    /// repeats at growing intervals.
     async fn keep_syncing(&self, recipient: Recipient<'_>) {
         let mut proofs = self.context.proofs.watch();
         let mut own_bundles = self.share_bundles.sealed.subscribe();

@@ -11,7 +11,8 @@ use tokio::sync::watch;
 /// This module's log target, fixed because log filters and the JSON log depend on it.
 const LOG_TARGET: &str = "node::changes::ends";
 
-/// Holds the proofs that this node's current or previous cluster locks were replaced. All clones share the same state.
+/// Holds the operators' signed reports which prove that the cluster has replaced this node's current lock, or an earlier one, with a newer
+/// lock. All clones share the same state.
 #[derive(Clone)]
 pub(crate) struct KnownProofs {
     data: DataDirectory,
@@ -52,8 +53,9 @@ impl KnownProofs {
         outcome
     }
 
-    /// Saves the evidence of finished changes from the suggestion pool. The pool is deleted when the node restarts with the next lock, but
-    /// the evidence must outlive it.
+    /// Saves the operators' signed reports that a cluster change has finished, and the changes that removed operators. Both come from
+    /// `pool`, which is deleted when the node restarts with the next lock. They are still needed after that, as proof that the old lock was
+    /// replaced.
     pub(super) fn add_reports_from(&self, pool: &SuggestionPool) {
         // Pass every suggestion that makes new shares; `add_evidence` picks out those that remove operators.
         let possible_removals = pool.suggestions_with_new_shares().cloned().collect();
@@ -69,7 +71,7 @@ impl KnownProofs {
         }
     }
 
-    /// Calls `modify` on the proofs that cluster locks were replaced. Writes the proofs to disk if `modify` returns true.
+    /// Calls `modify` on the known `ReplacementProofs`, and writes them to disk if `modify` returns true.
     ///
     /// If the write fails, the node still acts on the proofs in memory. The next call retries the write.
     fn update(&self, modify: impl FnOnce(&mut ReplacementProofs) -> bool) {

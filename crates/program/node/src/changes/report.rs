@@ -1,4 +1,4 @@
-//! Reports suggestions to the operator. The log records events as they happen, and the status always shows the current state.
+//! Reports suggested cluster changes to the operator. The log records events as they happen, and the status always shows the current state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use store::clock::unix_now;
 use super::context::Context;
 use super::details::Details;
 
-/// How many of the latest closed suggestions the status shows.
+/// How many suggested cluster changes the status keeps showing after they have ended. It shows the latest ones.
 const CLOSED: usize = 5;
 
 pub(super) struct Report {
@@ -120,7 +120,7 @@ fn drop_oldest_closed(views: &mut Vec<Change>) {
     });
 }
 
-/// Logs a suggested change. `state_text` describes its progress, and comes from `Entry::state_text`.
+/// Logs a suggested change to the cluster. `state_text` describes the change's progress, and comes from `Entry::state_text`.
 fn log(view: &Change, state: State, state_text: &str) {
     let Change { id, title, author, .. } = view;
     // An agreed suggestion still takes this operator's approval. Only a ceremony needs that, at a node that was restored since.

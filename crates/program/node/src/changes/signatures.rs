@@ -18,17 +18,17 @@ use crate::fees::PeerUpdate;
 /// How often to check whether the new registrations have taken effect.
 const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The jobs that combine partial signatures, at most one for each suggestion.
+/// The background jobs that combine the operators' partial signatures for approved cluster changes. Each change has at most one job.
 pub(super) struct Combining {
     context: Arc<Context>,
     jobs: JoinSet<(Id, bool)>,
-    /// The latest job for each suggestion that has not been executed yet.
+    /// The latest attempt to combine partial signatures, for each cluster change that has not been executed yet.
     attempts: BTreeMap<Id, Attempt>,
 }
 
 /// An attempt to combine the operators' partial signatures for a suggested cluster change. It runs as a background job.
 struct Attempt {
-    /// How many operators had sent their partial signatures when this attempt started.
+    /// How many operators had sent their partial signatures when the job that combines them started.
     signers: usize,
     is_running: bool,
 }

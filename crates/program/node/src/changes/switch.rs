@@ -1,5 +1,5 @@
-//! Switches to the next cluster lock between two runs of the node. Also handles the first start with new key shares. The rules are in
-//! `reconfiguration::start`.
+//! Switches to the next cluster lock during a restart, while the node is stopped. Also handles the first start with new key shares. The
+//! rules are in `reconfiguration::start`.
 
 use cluster::utc_time;
 use duty::Time;
@@ -148,9 +148,8 @@ impl FirstStart {
     /// Durably deletes the file that marks the key shares as unused, so that every later start knows that they may have signed. Call this
     /// after [`FirstStart::wait`].
     ///
-    /// A starting node normally runs a rollback check, which confirms with its peers that its slashing protection database is not outdated.
-    /// Unused shares can skip that check. Returns the time from which the database may be trusted without it, or `None` if the check is
-    /// needed.
+    /// Returns the time since which no other process can have signed with the shares. The node can then skip the rollback check, in which
+    /// its peers confirm that its slashing protection database is up to date. Returns `None` if that check is needed.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {

@@ -1,5 +1,5 @@
-//! Stores each block proposal's timings in the earnings history, and warns if one node leads more proposals than its turn in the rotation
-//! explains.
+//! Stores each block proposal's timings in the earnings history. Also warns if one node is the consensus leader for more than its expected
+//! share of the proposals.
 
 use std::sync::Arc;
 

@@ -56,8 +56,10 @@ async fn account_changes(
     Ok(changes)
 }
 
-/// Returns how much the payload changed an account's balance or nonce, depending on `method`. The inner error means that the server
-/// responded but gave no usable value.
+/// Returns how much the execution `payload` changed the balance or nonce of `address`. `method` is the JSON-RPC method that reads one or
+/// the other.
+///
+/// Returns `Ok(Err(_))` if the server responded but gave no usable value.
 async fn change(
     node: &Rpc,
     method: &str,

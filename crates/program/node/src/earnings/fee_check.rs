@@ -18,7 +18,8 @@ use crate::chain::pace::Pace;
 /// The maximum number of attempts to check a block, at most one per slot.
 const TRIES: usize = 8;
 
-/// The maximum number of blocks checked per slot. On a test network, the cluster may propose every block.
+/// The maximum number of blocks whose fees are checked per slot. The checks must keep up even on a test network, where the cluster may
+/// propose every block.
 const BLOCKS_A_SLOT: usize = 2;
 
 /// The task that checks whether the cluster's blocks paid the right fee recipients.
@@ -31,8 +32,8 @@ pub(crate) struct FeeCheck {
 }
 
 impl ChainClient {
-    /// Records the fee recipients sent to the engine. Previous recipients are kept, because a block is checked after the engine has dropped
-    /// them.
+    /// Records the fee recipients that were sent to the engine, for the later check that each block paid the right address. Previous
+    /// recipients are kept too, because that check may run after the engine has stopped accepting them.
     pub(crate) fn note_fee_recipients(&self, changed: &BTreeMap<GroupKey, ValidatorConfig>) {
         let mut known = self.state.changed_fees.lock();
         for (key, mut recipients) in changed.clone() {

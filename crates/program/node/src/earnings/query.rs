@@ -9,8 +9,8 @@ use eth::{Epoch, Root, Slot, Spec, ValidatorIndex};
 use super::sync_positions::NetParticipation;
 use crate::chain::pace::{Effort, Pace, Withheld};
 
-/// An attempt stops requesting block rewards after this many failures. A few are tolerated, because a beacon node may no longer have the
-/// states of the oldest blocks.
+/// The number of failed block reward requests after which the query for an epoch stops sending them. A few failures are tolerated, because
+/// a beacon node may no longer have the states of the oldest blocks.
 const REJECTIONS: usize = 4;
 
 /// The reason why some reward data could not be fetched from a beacon node.
@@ -38,8 +38,10 @@ pub(super) struct RewardsQuery<'a> {
 }
 
 impl RewardsQuery<'_> {
-    /// Returns the root of the last block at or before the end of the epoch. This is read from the next block's parent root, which is
-    /// unambiguous, whereas a slot that returns no block may be either empty or unknown.
+    /// Returns the root of the last block at or before the end of `epoch`.
+    ///
+    /// The root is read from the `parent_root` of the first block after the epoch. Searching backwards would be unreliable, because a slot
+    /// that returns no block may be either empty or unknown to the beacon node.
     pub(super) async fn anchor(&mut self, epoch: Epoch) -> Result<Root, Unreported> {
         let next = self.spec.first_slot(Epoch(epoch.0 + 1)).0;
         for slot in (next..=self.head.0).take(64) {

@@ -54,7 +54,8 @@ fn rebuild(path: &Path) -> Result<(), FileError> {
     earnings::import_rows(path, BufReader::new(rows), end_reader)
 }
 
-/// Sandboxes this process, then writes the rows of the earnings database at `path` to standard output.
+/// Sandboxes this process, then exports the rows of the earnings database at `path` to standard output. The node rebuilds the database from
+/// this output, so that SQLite never parses the untrusted file in the process that holds the key shares.
 ///
 /// # Errors
 /// The process cannot be sandboxed, or the database cannot be read.

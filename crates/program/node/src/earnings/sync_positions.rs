@@ -31,9 +31,11 @@ impl NetParticipation {
         self.0.iter().map(|(member, net)| (*member, net * position_gwei)).collect()
     }
 
-    /// Returns the reward per sync committee position, if a single amount explains all rewards that the beacon node reported for this
-    /// block. The amount is derived from a member other than the proposer, because the proposer's reported reward may also cover including
-    /// the others' signatures.
+    /// Returns this block's reward per sync committee position, in Gwei. Returns `None` unless that amount reproduces all the `reported`
+    /// rewards.
+    ///
+    /// The amount is derived from one member's reward. The `proposer` is never used for this, because its reported reward may also include
+    /// the reward for including the others' signatures.
     pub(super) fn position_gwei(
         &self,
         reported: &BTreeMap<ValidatorIndex, i64>,

@@ -98,8 +98,8 @@ impl ChainClient {
         changed.or_else(|| self.config.fee_recipients.get(key).copied())
     }
 
-    /// Reserves each beacon node to which fee recipients are not currently being sent, and returns a guard for each. Beacon nodes are
-    /// reserved separately, so that a slow one does not delay the others.
+    /// Claims beacon nodes for sending fee recipients to them, and returns a guard for each. Skips any beacon node for which a send is
+    /// already in progress. Each beacon node is claimed separately, so that a slow one does not delay the others.
     fn claim_free_endpoints(&self) -> Vec<EndpointClaim> {
         let mut sending = self.state.sending_fee_recipients.lock();
         let mut claims = Vec::new();
@@ -188,8 +188,8 @@ impl ChainClient {
         indices.iter().filter_map(preparation).collect()
     }
 
-    /// Sends the builder registrations of pending and active validators. Other validators are left out because Prysm would forward them,
-    /// and a relay would then reject the whole list.
+    /// Sends the builder registrations of pending and active validators to the beacon nodes. Other validators are left out: Prysm would
+    /// forward their registrations to the MEV relays, and a relay rejects a whole list that contains one.
     pub(crate) async fn register(&self, epoch: Epoch) {
         let mut registrations = self.config.registrations.verified().await.unwrap_or_default();
         // If no beacon node returns the validator statuses, a list that may be rejected is better than none.

@@ -14,7 +14,8 @@ use store::fees::GasLimits;
 
 use crate::chain::ChainClient;
 
-/// How many slots a node waits for its peers to sign the scheduled gas limit, before it falls back to the registered one.
+/// How many slots a node waits for its peers to sign proposer preferences with the gas limit from the network's schedule. After that, it
+/// falls back to the gas limit in the validator's registration.
 const TIMEOUT_SLOTS: u64 = 2;
 
 /// How many epochs ahead of the current one peers may have signed proposer preferences.
@@ -58,8 +59,9 @@ impl ChainClient {
 
     /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas.
     ///
-    /// `since` is the slot in which this node started signing them. `TIMEOUT_SLOTS` after that, the node falls back to the registered gas
-    /// limit if a peer has signed a different limit.
+    /// `since` is the slot in which this node started signing the epoch's preferences. If a peer has signed a different gas limit, the node
+    /// falls back to the limit in the validator's registration. It does so `TIMEOUT_SLOTS` after `since`, or sooner if the proposal is in
+    /// the next slot.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
         if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
             return Vec::new();
@@ -119,10 +121,10 @@ impl ChainClient {
         }
     }
 
-    /// Refuses a validator client's proposer preferences if the cluster has published different ones for that proposal.
+    /// Rejects a validator client's proposer preferences if the cluster has already published different ones for that proposal.
     ///
-    /// A gas limit that differs from the cluster's only causes a warning. If all validator clients use that limit, their signatures still
-    /// combine, and publishing those preferences is better than publishing none.
+    /// Before anything is published, an unexpected gas limit only causes a warning. If all validator clients use that limit, their
+    /// signatures still combine, and preferences with an unexpected limit are better than none.
     pub(crate) fn check_client_preferences(&self, signed: &ProposerPreferences) -> Result<(), ApiError> {
         let ProposerPreferences { proposal_slot: slot, target_gas_limit: gas_limit, .. } = *signed;
         let published = self.config.preferences.preferred().published_for(signed);

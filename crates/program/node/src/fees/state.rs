@@ -44,12 +44,14 @@ pub(crate) struct FeeState {
     previous_recipients_file: PathBuf,
     is_recipients_file_outdated: bool,
     preferences: PreferenceStore,
-    /// The fee recipients that are valid only because they appear in published proposer preferences, each with the epoch of its proposal.
+    /// The fee recipients that this node accepts in blocks only because the cluster has published proposer preferences that name them. Each
+    /// comes with the epoch of its proposal.
     honoured: Vec<(GroupKey, Address, Epoch)>,
 }
 
 impl FeeState {
-    /// Loads the fee state from disk. A change that the node has not seen before takes effect from the time its file was written.
+    /// Loads the validators' fee recipients and gas limits from disk. If the overrides file has a new setting that the node has not seen
+    /// before, that setting takes effect from the time the file was written.
     pub(crate) fn load(
         config: &Config,
         membership: &Membership,
@@ -95,9 +97,10 @@ impl FeeState {
         validators
     }
 
-    /// Allows the fee recipients in published proposer preferences, even where this node's own settings would reject them. The peers that
-    /// signed the preferences may have learned of a fee recipient change at a different time than this node. Returns true if the engine
-    /// needs the updated validator list.
+    /// Makes this node accept the fee recipients that published proposer preferences name, even if its own settings would reject them. The
+    /// peers that signed the preferences may have learned of a fee recipient change at a different time than this node.
+    ///
+    /// Returns true if the accepted recipients changed, so that the engine must be updated.
     pub(super) fn honour_published(&mut self, spec: &Spec) -> bool {
         let refused = |(key, published): &(GroupKey, eth::SignedProposerPreferences)| {
             let address = published.message.fee_recipient;

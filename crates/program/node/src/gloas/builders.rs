@@ -18,8 +18,9 @@ use crate::chain::ChainClient;
 /// winning.
 const BLOCKS_WITHOUT_WINNER: usize = 8;
 
-/// Sets when to report a builder that never wins although others do. The limit is this number times the length of the builder list, in
-/// blocks without a win. A builder that should win a quarter as often as the average reaches that limit by chance less than 2% of the time.
+/// A builder is reported as never winning if other builders win and it does not, for this many blocks times the length of the builder list.
+///
+/// False alarms are rare: under 2% for a builder that should win a quarter as often as the average.
 const BLOCKS_PER_BUILDER: usize = 16;
 
 const SAMPLED_BLOCKS: u32 = (BLOCKS_PER_BUILDER * BUILDERS_MAX) as u32;
@@ -132,9 +133,9 @@ pub(super) async fn stored_fees(path: PathBuf, most: u32) -> Vec<Fee> {
     tokio::task::spawn_blocking(read).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
-/// The evidence used to determine which builders are winning the cluster's blocks.
+/// The cluster's recent blocks and the beacon nodes' choices of builder, which together show which builders are winning bids.
 struct Wins<'a> {
-    /// The cluster's blocks, the latest first.
+    /// The fee records of the cluster's recently proposed blocks, the latest first.
     blocks: Vec<&'a Fee>,
     /// When this process started, in Unix seconds.
     started: u64,

@@ -140,8 +140,8 @@ impl ChainClient {
         self.state.indices.lock().get(&index).copied()
     }
 
-    /// Pairs the settings that the validator client sent with the cluster's. Returns `None` unless the client has to sign for this
-    /// validator.
+    /// Pairs the fee recipient and gas limit that the external validator client sent with the cluster's values. Returns `None` if one of
+    /// the node's own signers has the validator's key share, because the client's settings then do not matter.
     fn compare_setting(&self, key: GroupKey, sent: Setting, slot: Slot) -> Option<Comparison> {
         if self.config.status.read(|state| state.signs_for(&key)) {
             return None;

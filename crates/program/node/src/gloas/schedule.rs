@@ -15,7 +15,7 @@ pub(super) struct Schedule<S> {
     interval: u64,
     due: Slot,
     signs: Option<S>,
-    /// Whether the readiness test has passed since the last change to `signs`, which is the known state of the component under test.
+    /// Whether the readiness test has passed since the tested component's cached state, `signs`, last changed.
     has_passed: bool,
     /// The number of consecutive failed tests.
     failures: u64,
@@ -26,8 +26,8 @@ impl<S: PartialEq> Schedule<S> {
         Schedule { interval, due: Slot(0), signs: None, has_passed: false, failures: 0 }
     }
 
-    /// Returns true if the readiness test should run now. `signs` is what the node already knows, without making a request, about the
-    /// component under test. If `signs` differs from the last call, earlier results are discarded.
+    /// Returns true if the Gloas readiness test should run now. `signs` is the cached state of what is tested, such as a beacon node or
+    /// signer. If `signs` differs from the last call, earlier results are discarded.
     pub(super) fn is_due(&mut self, now: Slot, signs: S) -> bool {
         if self.signs.as_ref() != Some(&signs) {
             *self = Schedule { signs: Some(signs), ..Schedule::new(self.interval) };

@@ -1,5 +1,5 @@
-//! Reports a builder that paid less than it promised. The warning stays for as long as the cluster trusts that builder, because the
-//! cluster's next block, and so the next chance to notice, may be months away.
+//! Reports a builder that paid less than it promised. The warning stays for as long as the cluster counts that builder's promised payments
+//! towards its bids (`trusted_gwei`). The cluster's next block, and so the next chance to notice, may be months away.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use earnings::{Fee, FeeOutcome};
 
 use crate::chain::ChainClient;
 
-/// Checks stored and new fee records for underpayments by builders on the current builder list. Never returns.
+/// Keeps checking whether a builder on the current builder list has paid less than it promised for a block. Checks the fee records in
+/// `stored` and all later ones. Never returns.
 pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     let config = &chain.config;
     let mut broken: BTreeMap<u64, Fee> = stored.into_iter().map(|fee| (fee.slot, fee)).collect();
@@ -24,8 +25,8 @@ pub(super) async fn watch(chain: &ChainClient, stored: Vec<Fee>) {
     }
 }
 
-/// Returns the latest block for which a listed builder paid less than it promised, and also less than its current trust limit
-/// (`trusted_gwei`). The result includes a command that revokes that trust.
+/// Returns the latest block for which a builder in `listed` paid less than both its promise and its current `trusted_gwei`. That field caps
+/// how much of a promised payment counts towards the builder's bids. The result includes a command that sets the cap to zero.
 fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<BrokenTrust> {
     let latest = fees.values().rev().find(|fee| listed.iter().any(|builder| is_breach_by(builder, fee)))?;
 
@@ -42,8 +43,8 @@ fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<Broken
     Some(BrokenTrust { slot: eth::Slot(latest.slot), builder: latest.builder.clone()?, command })
 }
 
-/// Returns true if `builder` underpaid for this block, and paid less than it is trusted for. A missing payload is not a breach, because the
-/// cluster's own block may have been late.
+/// Returns true if `builder` paid less for this block than both its promise and its `trusted_gwei`, the largest promise that the cluster
+/// relies on. A missing payload is not a breach, because the cluster's own block may have been late.
 fn is_breach_by(builder: &Builder, fee: &Fee) -> bool {
     fee.outcome == FeeOutcome::Underpaid
         && fee.promise_paid_gwei.is_some_and(|paid| paid < builder.trusted_gwei)

@@ -35,13 +35,13 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long the process may take to exit after it has closed its sockets.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After the node process has exited, the keeper waits this long for the remaining log lines.
+/// How long this parent process waits for the remaining log lines after the node's process has exited.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The length at which the keeper splits a line of the node's log.
 const LINE_BYTES: u64 = 1 << 16;
 
-/// The maximum number of refused paths that the keeper logs.
+/// The maximum number of distinct paths that are logged when the sandboxed node is denied access to a file.
 const MAX_LOGGED_DENIALS: usize = 32;
 
 /// What the keeper needs to start a confined node as its child process.

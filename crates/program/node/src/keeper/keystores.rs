@@ -46,12 +46,12 @@ impl Keystores {
     /// Reads the keystores without decrypting them. An unusable file is logged and skipped.
     ///
     /// # Errors
-    /// The directory cannot be read, or has no keystore of this node.
+    /// Fails in these cases:
     ///
-    /// A keystore holds a validator's whole key, which must never sign while the cluster runs.
-    ///
-    /// All keystores need the shared passphrase, and it is missing or wrong. For compatibility with earlier releases, this check is skipped
-    /// if `keystore-*` files are directly in `directory`.
+    /// - The directory cannot be read, or has no keystore of this node.
+    /// - A keystore holds a validator's whole key, which must never sign while the cluster runs.
+    /// - All keystores need the shared passphrase, and it is missing or wrong. If `keystore-*` files are directly in `directory`, this is
+    ///   not an error, for compatibility with earlier releases.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,

@@ -1,4 +1,5 @@
-//! The connection from a node to its keeper: a function call within one process, or a socket between two processes.
+//! The connection from a node to its keeper, which holds the key shares and the slashing protection database. It is a function call if both
+//! run in one process, and otherwise a socket.
 //!
 //! A message on the socket is a 4-byte length followed by JSON. The JSON holds a request number, and either the request or its response.
 
@@ -21,7 +22,8 @@ use tokio::task::JoinSet;
 use super::request::{Request, Response};
 use crate::error::Failure;
 
-/// The size limit of a message. For comparison, the watermarks of 100,000 validators take 20 MB.
+/// The size limit of a message between the node and the process that holds its key shares. For comparison, listing the highest signed
+/// epochs and slot of 100,000 validators takes 20 MB.
 const MAX_BYTES: u32 = 64 << 20;
 
 /// The maximum number of requests that the keeper handles at the same time. A node makes only a few requests per slot.
@@ -31,7 +33,7 @@ const MAX_QUEUED_MESSAGES: usize = 256;
 
 type Reply = Result<Response, Failure>;
 
-/// A node's connection to its keeper. Clones share the connection.
+/// A node's connection to its keeper, which holds the key shares and the slashing protection database. Clones share the connection.
 #[derive(Clone)]
 pub(crate) struct Link(Arc<dyn Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync>);
 
@@ -43,7 +45,8 @@ impl Link {
         Link(Arc::new(handler))
     }
 
-    /// Creates a link that sends requests over a socket. The keeper calls [`Link::serve`] on the socket's other end.
+    /// Creates a link that sends requests over a socket. The process that holds the key shares calls [`Link::serve`] on the socket's other
+    /// end.
     pub(crate) fn over(socket: impl AsyncRead + AsyncWrite + Send + 'static) -> Link {
         let (reader, writer) = tokio::io::split(socket);
         // The requests that await a reply, by number. The map becomes `None` when the keeper closes the socket.

@@ -14,10 +14,10 @@ use store::{DataDirectory, changes, names};
 
 use crate::{Config, Error};
 
-/// The content of [`names::RAN_CONFINED`], the file that marks that the node has run in the sandbox, if the last such run was as root.
+/// The content of [`names::RAN_CONFINED`] if the last sandboxed run was as root. That file marks that the node has run in the sandbox.
 const AS_ROOT: &[u8] = b"root\n";
 
-/// The content of [`names::RAN_CONFINED`] after a start as a user other than root.
+/// The content of [`names::RAN_CONFINED`] if the last sandboxed run was not as root. That file marks that the node has run in the sandbox.
 const AS_USER: &[u8] = b"user\n";
 
 /// The reason why a node runs unconfined. An unconfined node holds its key shares in its own process.
@@ -27,13 +27,13 @@ pub enum UnconfinedReason {
     Setting,
     /// The system does not support confinement. The string says why.
     System(String),
-    /// `--switch-keymanager-address` is set. While the keymanager is down, an intruder could listen on the keymanager's port and receive
-    /// the keystores. So confinement would not protect the shares.
+    /// `--switch-keymanager-address` is set, so the node sends its keystores to that keymanager API. A sandbox would not protect the
+    /// shares: while the API is down, a compromised node could listen on its port and receive the keystores.
     KeyManager,
     /// The lock file or the identity key file is a pipe. A pipe can be read only once, but both processes would have to read it.
     Pipe,
-    /// A key ceremony needs the key shares, which the sandbox would hide. This reason applies from the operator's approval until the node
-    /// runs with the new cluster lock.
+    /// A key ceremony needs the key shares, which the sandbox would hide. This reason applies from when the operator approves the cluster
+    /// change until the node runs with the new cluster lock.
     Ceremony,
     /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. A confined node must never see key
     /// shares, so this node runs unconfined.
@@ -167,7 +167,7 @@ pub fn is_confined_as_root(data: &DataDirectory) -> bool {
     }
 }
 
-/// Writes a marker file to record that the node runs confined. The file also says whether the node runs as root.
+/// Writes a marker file to record that the node runs in the sandbox. The file also says whether the node runs as root.
 pub(crate) fn note_confinement(data: &DataDirectory) -> Result<(), store::Error> {
     let path = data.path(names::RAN_CONFINED);
     let content = if crate::process::is_root() { AS_ROOT } else { AS_USER };

@@ -46,8 +46,10 @@ pub(crate) fn scheduled_gas_limit(spec: &Spec, schedule: &GasLimitSchedule) -> O
     schedule.at(next_epoch.max(diagnosis::gloas::first_epoch(spec)?))
 }
 
-/// Returns what is wrong with a proposer config that the node would not overwrite. Writes nothing. Unusable cluster files give `None`,
-/// because other checks report them.
+/// Checks the validator client's proposer config if Phalanx did not write it or someone has edited it, because the node never overwrites
+/// such a file. Returns the problem found, and writes nothing.
+///
+/// Returns `None` if the cluster files are unusable, because other checks report that.
 pub fn check_proposer_config(config: &Config) -> Option<Problem> {
     let path = config.proposer_config_path();
     let existing = proposer_config::read(&path);
@@ -92,8 +94,8 @@ pub(crate) struct Writer {
     network: eth::Version,
     /// This operator's position in the lock.
     position: usize,
-    /// The verified registrations that change a validator's fee recipient or gas limit. They stay in effect if their file is lost, just as
-    /// they do in the node's own fee state.
+    /// The verified registrations that change a validator's fee recipient or gas limit. They stay in effect if their file is lost, which
+    /// matches the behaviour of the node's `FeeState`.
     changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
     /// When the next future-dated registration takes effect, in Unix seconds.
     next_due: Option<u64>,
@@ -133,7 +135,8 @@ impl Writer {
         }
     }
 
-    /// Writes the file if it is missing or outdated, or else checks it. If nothing has changed, this reads only file metadata.
+    /// Writes the validator client's proposer config if it is missing or outdated. If someone else wrote or edited the file, only checks
+    /// that it matches the cluster's settings. Reads only file metadata if nothing has changed.
     pub(crate) fn update(&mut self, facts: NodeFacts) -> Outcome {
         let path = self.config.proposer_config_path();
         let has_client = facts.has_client && self.config.validator_api_address.is_some();

@@ -1,7 +1,7 @@
 //! Decrypts the node's keystores, and finds out whether they need the passphrase.
 //!
-//! A cluster change encrypts the new keystores with the passphrase only if the current keystores use that passphrase. The operator may have
-//! re-encrypted the keystores since the node started. So the configuration alone does not show whether they use the passphrase.
+//! A cluster change needs to know this, because it uses the passphrase for the new keystores only if the current ones use it. The
+//! configuration cannot answer the question: the operator may have re-encrypted the keystores since the node started.
 
 use bls::ShareIndex;
 use cluster::Lock;

@@ -1,5 +1,7 @@
-//! The requests that a node can send to its keeper, and their responses. File requests go to the broker instead. Both ends run the same
-//! executable, so the format need not be compatible between releases.
+//! The requests that a node can send to its keeper, the process that holds the key shares, and their responses. Requests to open files use
+//! a separate socket, served by the sandbox's file broker.
+//!
+//! Both ends run the same executable, so the format need not be compatible between releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,19 +24,19 @@ use crate::error::Failure;
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.
     Custody(custody::request::Request),
-    /// Read the keystores, and check that a ledger can be opened. Allowed only once.
+    /// Read the keystores, and check that the slashing protection database can be opened. Allowed only once.
     ///
-    /// The preloaded files contain the secret identity key, so serialization skips them. The keeper receives these files only if it runs in
-    /// the same process as the node.
+    /// The field passes on the cluster lock and the identity key that the node has already read. The key is secret, so the field is never
+    /// serialized, and only reaches a receiver in the same process.
     Prepare(#[serde(skip)] PreloadedFiles),
     /// Reports that the node has bound its ports.
     Prepared,
     /// Begin decrypting the keystores early, to make the start faster. This request is optional.
     DecryptAhead,
-    /// Open the ledger. Allowed only once.
+    /// Open the slashing protection database. Allowed only once.
     ///
-    /// `chain` is the content of `chain.json`. `has_new_shares` means that this is the first start with new key shares. `is_unused` means
-    /// that no process can have signed with these new shares yet.
+    /// `chain` is the chain's constants and fork schedule, in the format of `chain.json`. `has_new_shares` is true on the first start with
+    /// new key shares. `is_unused` is true if, in addition, nothing can have been signed with those shares yet.
     Open { chain: String, has_new_shares: bool, is_unused: bool },
     /// Long-poll for the validators whose key shares are decrypted. The field is the decryption progress that the node last saw. The
     /// response comes as soon as the progress differs from that, or immediately if the field is `None`.
@@ -43,7 +45,8 @@ pub(crate) enum Request {
     DecryptFirst(Vec<GroupKey>),
     /// Store this content of `chain.json`.
     StoreChain(String),
-    /// Write or check the validator client's proposer config.
+    /// Bring the validator client's proposer config up to date. If someone else wrote or edited the file, only check it against the
+    /// cluster's settings.
     UpdateProposerConfig(NodeFacts),
     /// Return the paths of the secrets that other users can read.
     ExposedSecrets,
@@ -54,7 +57,7 @@ pub(crate) enum Request {
     DeleteOldShares,
     /// The cluster continues without this operator, so take the key shares out of use.
     Leave,
-    /// Return the keeper's CPU time and log counters, for the metrics.
+    /// Return the CPU time and log counters of the process that holds the key shares, for the node's metrics.
     Usage,
     /// Wait until the operator stops the node.
     AwaitStop,
@@ -66,8 +69,10 @@ pub(crate) enum Request {
     End(Ended),
 }
 
-/// Passes the cluster lock and the identity key to the keeper, so that the keeper need not read them again. The identity key is secret and
-/// is never serialized. So a confined node, whose requests go over a socket, passes `None`.
+/// The cluster lock and the identity key that the node has already read, so that the receiver of `Request::Prepare` need not read them
+/// again.
+///
+/// The identity key is secret and is never serialized. So a sandboxed node, whose requests go over a socket, passes `None`.
 #[derive(Default)]
 pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 

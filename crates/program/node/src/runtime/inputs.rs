@@ -44,7 +44,7 @@ impl Runtime {
         }
     }
 
-    /// If `input` carries an epoch's resolved duties, removes and returns the stored exits of the validators listed in it. Other exits stay
+    /// If `input` delivers an epoch's duties, removes and returns the stored exits of the validators that `input` lists. Other exits stay
     /// queued, because the engine rejects exits of validators that it does not know yet.
     fn take_submittable_exits(&mut self, input: &Input) -> Vec<eth::SignedVoluntaryExit> {
         let Input::Resolved(duties) = input else { return Vec::new() };

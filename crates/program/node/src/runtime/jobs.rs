@@ -35,7 +35,8 @@ impl Runtime {
         });
     }
 
-    /// Raises the ledger's watermarks to the signatures that peers have seen from this node.
+    /// Updates the slashing protection database with `seen`, the highest epochs and slots that peers have seen this node sign. The stored
+    /// values are only ever raised.
     pub(super) fn fast_forward_ledger(&self, seen: Vec<(GroupKey, Watermark)>) {
         self.spawn(|parts| {
             let ledger = parts.ledger.clone();

@@ -8,7 +8,8 @@ use eth::Slot;
 
 use super::Runtime;
 
-/// The parts of the cluster's agreed priorities that are logged, kept to detect changes.
+/// The logged parts of what the cluster has negotiated in Charon's priority protocol: versions, protocols and block types. Kept to detect
+/// changes.
 #[derive(PartialEq, Eq)]
 pub(super) struct Common {
     /// The agreed values for each topic, most preferred first.

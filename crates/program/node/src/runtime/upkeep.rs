@@ -55,8 +55,8 @@ impl Runtime {
         }
     }
 
-    /// Announces to the peers whether this node can perform its duties, and whether it is ready for Gloas. Peers use the first of these
-    /// when they advise their operators on deposits.
+    /// Announces to the peers whether this node can perform its duties, and whether it is ready for Gloas. Before an operator makes a
+    /// deposit, that operator's node checks these announcements to see whether the cluster could run the validator.
     pub(super) fn report_ability(&self) {
         let now = self.parts.clock.now();
         let validators = self.parts.keys.validator_count();

@@ -32,8 +32,8 @@ pub(crate) struct ProposerMessages {
     runtime: Handle,
 }
 
-/// The duties of an epoch, and the task that signs the proposer preferences and builder authorizations for its proposals. Dropping this
-/// ends the task.
+/// A handle to the task that signs messages ahead of an epoch's proposals: the proposer preferences, and the authorizations for requesting
+/// bids from builders. Also holds the epoch's duties. Dropping the handle ends the task.
 struct Work {
     resolved: EpochDuties,
     _task: JoinSet<()>,

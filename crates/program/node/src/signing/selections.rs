@@ -24,7 +24,7 @@ struct Batch {
 }
 
 /// Splits an epoch's remaining slots into batches for signing selection proofs. One batch starts per slot, after that slot's attestations.
-/// Each batch covers at least two slots, so each is signed further ahead of its duties than the one before.
+/// A batch covers at least two slots, so the signing runs further and further ahead of the duties.
 fn batches(spec: &Spec, epoch: Epoch, validators: usize, now_ns: i64) -> Vec<Batch> {
     let now = spec.slot_at_ns(now_ns);
     let end = spec.first_slot(Epoch(epoch.0 + 1));

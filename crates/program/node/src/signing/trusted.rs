@@ -26,7 +26,7 @@ pub(crate) struct OwnShares {
     pub(super) custody: CustodyHandle,
     pub(super) keys: Arc<KeyTable>,
     pub(super) share: ShareIndex,
-    /// The validators whose key shares the keeper has decrypted.
+    /// The validators whose key shares have been decrypted by the process that holds them.
     pub(super) held: Mutex<BTreeSet<GroupKey>>,
 }
 

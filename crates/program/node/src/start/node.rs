@@ -43,9 +43,10 @@ pub(super) struct Chain {
     pub(super) known: KnownChain,
     pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
-    /// Set on the first start with new key shares. No other process can have signed with those shares since this time.
+    /// The time since which no other process can have signed with this node's key shares. Set only on the first start with new shares.
     pub(super) unused_since: Option<duty::Time>,
-    /// True if this is the first start with new key shares, even if the slot in which they took effect has already passed.
+    /// True if this is the first start with new key shares. Unlike `unused_since`, this is also set on a late start, after the slot in
+    /// which the shares took effect.
     pub(super) has_new_shares: bool,
 }
 
@@ -58,7 +59,7 @@ pub(super) struct Node {
     keeper: Link,
     /// The tasks that must be aborted on shutdown.
     tasks: Tasks,
-    /// The tasks that exit by themselves on shutdown: the servers, and one task that must finish a write first.
+    /// The monitoring server and the validator API server. They exit by themselves on shutdown.
     servers: Tasks,
     writers: Tasks,
 }

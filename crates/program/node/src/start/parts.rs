@@ -67,7 +67,7 @@ pub(super) struct Signing {
     pub(super) requests: mpsc::Receiver<EngineRequest>,
 }
 
-/// The state that the node lifecycle's tasks need, in addition to the shared `Parts`.
+/// The state that `follow_lifecycle` needs, besides `Parts`, to start the tasks for cluster changes, restores and backups.
 pub(super) struct Lifecycle {
     pub(super) peers: Vec<net::PeerConfig>,
     pub(super) proofs: changes::KnownProofs,
@@ -258,8 +258,11 @@ impl Parts<'_> {
         tasks.spawn("the earnings task", trusted.then(|()| collector.run()));
     }
 
-    /// Starts the tasks that manage cluster changes, restores, backups and the peers' addresses. They also manage the brake, which stops
-    /// the cluster's other validators if one is slashed.
+    /// Starts the background tasks that manage:
+    ///
+    /// - cluster changes, restores and backups;
+    /// - the peers' addresses;
+    /// - the brake, which stops all the cluster's validators if one of them is slashed.
     pub(super) fn follow_lifecycle(
         &self,
         tasks: &mut Tasks,

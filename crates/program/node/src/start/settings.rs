@@ -252,8 +252,8 @@ fn nonce() -> [u8; 16] {
     nonce
 }
 
-/// Returns the initial state for deciding whether the node accepts builders' blocks. It is based on the local configuration alone, because
-/// no peer has reported its setting yet.
+/// Creates the `BuilderSetting`, which decides whether the node accepts builders' blocks. It starts from the local configuration alone,
+/// because no peer has reported its setting yet.
 pub(super) fn builder_setting(config: &Config, membership: &Membership) -> duty::BuilderSetting {
     duty::BuilderSetting::new(
         membership.me,

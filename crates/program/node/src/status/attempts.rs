@@ -15,7 +15,8 @@ use tokio::task::spawn_blocking;
 use super::Status;
 use crate::chain::ChainClient;
 
-/// How many epochs in the future a stored attempt's slot may be. Proposer preferences are signed up to two epochs before their slot.
+/// How many epochs in the future the slot of a success or failure may be when it is loaded from disk. Future slots are possible because
+/// proposer preferences are signed up to two epochs in advance.
 const EPOCHS_AHEAD: u64 = 3;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,8 +65,8 @@ async fn review_each_slot(chain: &ChainClient, identity: &Identity, me: PeerInde
     }
 }
 
-/// Saves the components' latest results to disk whenever the set of unresolved failures changes. Also clears the failures that the operator
-/// has dismissed with `status --dismiss`. Without failures, it never touches the disk.
+/// Saves the latest success or failure of each component, such as a beacon node or signer, whenever the set of unresolved failures changes.
+/// Also clears the failures that the operator has dismissed with `status --dismiss`. Without failures, it never touches the disk.
 async fn follow_files(status: Arc<Status>, data: DataDirectory) {
     let mut stored = status.read(open_faults);
     let mut has_warned = false;

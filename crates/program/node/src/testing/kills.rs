@@ -17,7 +17,7 @@ use store::row::Writer;
 
 use self::files::{Change, Scene};
 
-/// A file that a running node changes again and again.
+/// One case of the crash test: a file that a running node updates repeatedly, with the functions to write and read it.
 struct Kept {
     name: &'static str,
     promise: Promise,
@@ -31,11 +31,12 @@ struct Kept {
 /// A store's guarantee about when a write reaches its file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Promise {
-    /// The change is in the file when the write call returns.
+    /// The data is in the store's file when the write call returns.
     AtReturn,
-    /// The change is in the file when the write call returns, but no other process can read the file while the writing process runs.
+    /// The data is in the store's file when the write call returns. However, no other process can read that file while the writing process
+    /// runs.
     AtReturnAndLocked,
-    /// The change reaches the file soon after the write call returns, even if no further write follows.
+    /// The data reaches the store's file soon after the write call returns, even if no further write follows.
     InBackground,
 }
 
@@ -126,22 +127,24 @@ fn each_file_that_a_node_writes_has_a_row_or_a_reason() {
     }
 }
 
-/// The name of the test that is rerun as a child process to write the files. It acts as the writer if [`ORDER`] is set.
+/// The name of the test that kills a process while it writes each of the node's files. The test runs itself as that child process, with the
+/// environment variable [`ORDER`] set.
 const WRITER_TEST: &str =
     "testing::kills::each_file_has_its_latest_change_after_a_kill_and_is_whole_at_any_moment";
 
-/// The environment variable with the instructions for the writer child process: the numbers of the first and last change to write, the
-/// file's name, and the directory.
+/// The environment variable that tells the test's child process what to write. It holds the sequence numbers of the first and last write,
+/// the name of the file under test, and the directory.
 const ORDER: &str = "PHALANX_TEST_WRITER";
 
-/// The prefix of the line that the writer child process prints after each write call returns. The change's sequence number follows it.
+/// The prefix of the line that the test's child process prints after each write call returns. The write's sequence number follows the
+/// prefix.
 const RETURNED: &str = "returned ";
 
-/// The number of the last change for the writer process that is killed while writing. That process starts with change 3, because an earlier
-/// one has written the first two.
+/// The sequence number of the last write for the child process that is killed while writing. That process starts at 3, because a previous
+/// child process has made writes 1 and 2.
 const LAST_CHANGE: u8 = 30;
 
-/// The test kills the busy writer process as soon as it sees the change with this number.
+/// The test kills the child process that is still writing as soon as it sees the write with this sequence number.
 const KILLED_AFTER: u8 = 12;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -169,8 +172,8 @@ fn kill_after_two_changes(kept: &Kept, scene: &Scene) {
     assert_eq!((kept.read)(scene), 2, "{} lacks the second of two changes", kept.name);
 }
 
-/// Kills a writer process while it is writing, and checks which change the file holds. The writer starts from the file that
-/// `kill_after_two_changes` left behind.
+/// Kills a child process while it makes numbered writes to the file that `kept` describes. Then checks that the file's latest write is as
+/// recent as the store guarantees. Starts from the file that `kill_after_two_changes` left behind.
 fn kill_at_work(kept: &Kept, scene: &Scene) {
     let mut writer = WriterProcess::start(kept, scene, 3..=LAST_CHANGE);
     if kept.promise != Promise::AtReturnAndLocked {
@@ -187,8 +190,8 @@ fn kill_at_work(kept: &Kept, scene: &Scene) {
     );
 }
 
-/// Reads the file of `kept` in a tight loop until it holds the last change in `changes`. Each read sees what a kill at that moment would
-/// leave behind. So the change number must never decrease, or be below the start of `changes`.
+/// Reads the file under test in a tight loop, until it holds the write with the last sequence number in `changes`. Each read sees what a
+/// kill at that moment would leave behind. So the number must never decrease, or be below the start of `changes`.
 fn watch_until(kept: &Kept, scene: &Scene, changes: RangeInclusive<u8>) {
     let limit = Instant::now() + TIMEOUT;
     let mut latest = *changes.start();

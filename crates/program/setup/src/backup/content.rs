@@ -46,7 +46,8 @@ pub const NAMED_FILES: [&str; 8] = [
     "vc-tls-client-ca-file",
 ];
 
-/// Returns the relative path, in a backup or a restored directory, of the file that `flag` points to.
+/// Returns where a backup or a restored directory keeps the file that the command-line option `flag` names, such as a passphrase file. The
+/// path is relative.
 pub fn named_file(flag: &str) -> String {
     format!("{}/{flag}", names::NAMED_FILES)
 }
@@ -64,7 +65,7 @@ pub struct Manifest {
     pub made_at: u64,
     /// The hash of the backup's cluster lock.
     pub lock_hash: Root,
-    /// The ledger's promise to stop signing with the backed-up key shares after a given epoch, if it had made one.
+    /// The last epoch in which the backed-up key shares may sign, if the slashing protection database had recorded one for a key rotation.
     pub handover: Option<Promise>,
     /// True if the backup has all of the node's key shares, and every keystore was decrypted successfully. Releases up to 0.2.0 neither
     /// write nor read this field.

@@ -70,7 +70,8 @@ pub struct Recovering<'a> {
     pub lock: &'a Lock,
     /// The position of the node's current lock in the cluster's sequence of locks.
     pub generation: Generation,
-    /// The last epoch in which the restored shares may sign. The epoch is known only if the node has proof that its lock was replaced.
+    /// The last epoch in which the restored shares may sign. It comes from the proof that the cluster has replaced `lock`, so it is `None`
+    /// until the node has such a proof.
     pub last_epoch: Option<Epoch>,
     /// The node's public identity key.
     pub node: NodePublicKey,
@@ -139,14 +140,14 @@ impl Recovering<'_> {
         Ok(content)
     }
 
-    /// Returns the slashing protection history to import before the node switches from this backup's lock to `new_lock`. `bundle` is the
-    /// encrypted copy of the node's key shares for `new_lock`.
+    /// Returns the slashing protection history to import before the restored node switches to `new_lock`. `bundle` is the encrypted copy of
+    /// the node's key shares for that lock.
     ///
-    /// If the bundle has new key shares and states the old shares' last epoch, the history forbids signing up to and including that epoch.
-    /// Otherwise, the history only declares that the validators added by `new_lock` have never signed.
+    /// - If the shares are new and `bundle` states the old shares' last epoch, the history forbids signing up to and including that epoch.
+    /// - Otherwise, the history only states that the validators added by `new_lock` have never signed.
     ///
-    /// The history does not cover what the node signed between the backup and the restore, so the node requests those signatures from its
-    /// peers before it signs again.
+    /// The history omits what the node signed between the backup and the restore. The node requests that from its peers before it signs
+    /// again.
     pub fn history(&self, bundle: &ShareBundle, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
         let generation = bundle.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);

@@ -32,7 +32,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a node waits for all operators to connect before it shows the deadline to its operator.
 const STILL_WAITING_AFTER: Duration = Duration::from_secs(15);
 
-/// Minimum time that a node stays connected after aborting. A peer that mistook the abort for a rejection retries after a second.
+/// The minimum time that a node stays connected after it aborts the ceremony. A peer may mistake the abort for a temporary rejection and
+/// retry after a second. Staying connected lets that retry learn of the abort.
 const PEER_RETRY_WINDOW: Duration = Duration::from_secs(2);
 
 pub(super) struct CeremonyLoop {
@@ -171,7 +172,8 @@ impl CeremonyLoop {
         Progress::Waiting { stage: waiting.stage, missing }
     }
 
-    /// Returns true if `progress` should be shown immediately, which applies to a new stage and to each peer that connects at the start.
+    /// Returns true if `progress` should be shown immediately. That is the case when a new stage begins, and when a peer connects at the
+    /// start of the ceremony.
     fn is_due(&self, progress: &Progress) -> bool {
         match (&self.shown, progress) {
             (Some(shown), progress) if shown == progress => false,
@@ -195,9 +197,10 @@ impl CeremonyLoop {
     }
 }
 
-/// Returns the peers that have not left yet, or an empty list unless the ceremony is in its last stage. In that stage this node only stays
-/// to announce that it is done. The caller stops waiting for these peers after a timeout, because they may have left while this node was
-/// restarting.
+/// In the ceremony's last stage, returns the peers that have not left yet. In any other stage, returns an empty list.
+///
+/// In the last stage, this node only stays to announce that it is done. The caller stops waiting for these peers after a timeout, because
+/// they may have left while this node was restarting.
 fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
     let Waiting { stage, mut peers } = ceremony.waiting();
     peers.retain(|_| stage == Stage::Leaving);

@@ -1,7 +1,8 @@
-//! Carries changed fee recipients and gas limits over to the directory that a cluster change writes.
+//! Carries updated fee recipients and gas limits over to the directory that a cluster change writes.
 //!
-//! The new lock repeats the old lock's registrations, so the original fee recipients would otherwise apply again. Each node keeps the
-//! newest registration that it or any peer has. It is enough that one operator has the change and responds, whatever the others send.
+//! The new lock repeats the old lock's registrations, so the original fee recipients would otherwise apply again. Each node asks its peers
+//! for their registrations, and keeps the newest one that it or any peer has. So an update survives if at least one responding operator has
+//! it, whatever the others send.
 
 use std::path::PathBuf;
 
@@ -36,7 +37,8 @@ pub(super) struct FeeHandover {
 }
 
 impl FeeHandover {
-    /// Reads the operator's overrides file, so that a corrupt file is rejected before the ledger promises anything.
+    /// Reads the operator's file of fee recipient overrides. This happens first, so that a corrupt file fails the ceremony before it sets
+    /// the old key shares to expire.
     pub(super) fn begin(lock: Option<&Lock>, files: Option<&FeeFiles>) -> Result<FeeHandover, Error> {
         let running = lock.cloned().zip(files.cloned());
         let at_start = match &running {
@@ -95,9 +97,11 @@ impl FeeHandover {
         self.doubts.lock().iter().map(warning).collect()
     }
 
-    /// Returns the fee recipient files for the output directory, or none if there are no overrides. Rereads the operator's overrides file,
-    /// which may have changed during the ceremony. A corrupt file is only a warning here, because it must not prevent storing the new
-    /// shares.
+    /// Returns two files for the output directory: the registrations that override the lock's, and the previous fee recipients. Returns no
+    /// files if there are no overrides.
+    ///
+    /// Merges `of_peers`, the peers' registrations, with the operator's overrides file. That file is reread, because it may have changed
+    /// during the ceremony. A corrupt file is only a warning here, because it must not prevent storing the new shares.
     pub(super) fn files(&self, of_peers: Vec<SignedValidatorRegistration>) -> Result<Vec<Artefact>, Error> {
         let Some((lock, files)) = &self.running else { return Ok(Vec::new()) };
         let own = fees::read(&files.overrides_file).unwrap_or_else(|error| {
@@ -121,7 +125,8 @@ impl FeeHandover {
     }
 }
 
-/// Returns the valid registrations that are in effect now, followed by those that take effect soon.
+/// Returns the valid `registrations` that are in effect now, followed by those with a timestamp in the near future, which take effect at
+/// that time.
 fn holding(
     lock: &Lock,
     files: &FeeFiles,

@@ -32,7 +32,8 @@ impl UsedInvitations {
         UsedInvitations { operators, refused }
     }
 
-    /// Waits until an invitation is reused, and returns an error message that identifies its operator.
+    /// Waits until someone connects with an invitation that has already been used. Returns an error message that names the operator for
+    /// whom the invitation was issued.
     pub(super) async fn used_again(&mut self) -> String {
         while let Some(refused) = self.refused.recv().await {
             if let Some(operator) = self.operators.get(&refused) {

@@ -93,9 +93,11 @@ impl JournaledCeremony {
         Ok(outputs)
     }
 
-    /// Records a frame's digest, and returns true if the journal already has the frame. The ceremony may respond to a duplicate, but learns
-    /// nothing from it. Always returns false for `ShareKeys` frames: a departing operator sends the same frame once per validator, and the
-    /// ceremony counts them.
+    /// Returns true if `entry` is a peer's message (a frame) that the journal already has. Otherwise remembers the frame's digest. A
+    /// duplicate may trigger a reply, but gives the ceremony no new information.
+    ///
+    /// Always returns false for `ShareKeys` frames: a departing operator sends the same frame once per validator, and the ceremony counts
+    /// them.
     fn is_repeated(&mut self, entry: &JournalEntry) -> bool {
         let JournalEntry::Frame(frame) = entry else { return false };
         frame.channel != Channel::ShareKeys && !self.known.insert(digest(frame))
@@ -123,7 +125,7 @@ impl JournaledCeremony {
         self.ceremony.is_leaving()
     }
 
-    /// This node's shares, if the lock verifies and contains them.
+    /// Returns this node's new key shares, if `lock` is valid and is the result of this ceremony.
     pub(super) fn shares_for_lock(&self, lock: &Lock) -> Option<NodeShares> {
         self.ceremony.shares_for_lock(lock)
     }
@@ -133,7 +135,7 @@ impl JournaledCeremony {
         self.ceremony.new_shares()
     }
 
-    /// The last epoch of the old shares, if the new ones replace any.
+    /// Returns the last epoch in which the old key shares may sign, or `None` if this ceremony replaces no shares.
     pub(super) fn last_old_epoch(&self) -> Option<Epoch> {
         self.ceremony.last_old_epoch()
     }

@@ -32,13 +32,13 @@ pub(super) struct LocalJobs {
     options: Options,
     host: Host,
     fees: Arc<FeeHandover>,
-    /// If true, the slashing protection database only commits to an expiry of the old key shares if their last epoch is more than
-    /// [`SPARE_EPOCHS`] away.
+    /// Whether the ceremony aborts if the old key shares would expire too soon. If true, their last epoch is only recorded in the slashing
+    /// protection database if it is more than [`SPARE_EPOCHS`] away.
     needs_notice: bool,
     /// The running jobs. A job may return an entry to feed back into the ceremony.
     running: JoinSet<Result<Option<JournalEntry>, Error>>,
-    /// Resolves when the last command to the slashing protection database is done. Commands run in order, so that cancelling the old key
-    /// shares' expiry cannot overtake setting it.
+    /// Resolves when the last command to the slashing protection database is done. Commands must run in order: one sets the last epoch in
+    /// which the old key shares may sign, and a later one may remove it.
     ledger_is_free: Option<oneshot::Receiver<()>>,
 }
 
@@ -156,8 +156,10 @@ fn require_ledger(ledger: Option<LedgerControl>) -> Result<LedgerControl, Error>
     ledger.ok_or_else(|| Error::Ceremony { why: why.to_owned() })
 }
 
-/// Ensures that the old key shares are set to expire. Call this before storing the new shares. The expiry was already recorded in the
-/// slashing protection database, but that may have been days ago, and the operator may since have cancelled it.
+/// Records `last_old_epoch` in the slashing protection database again, so that the old key shares cannot sign after that epoch. Call this
+/// before storing the new shares.
+///
+/// The ceremony has recorded the epoch before, but possibly days ago, and the operator may have removed it since.
 async fn require_promise(options: &Options, last_old_epoch: Option<Epoch>) -> Result<(), Error> {
     let (Some(ledger), Some(last)) = (&options.ledger, last_old_epoch) else { return Ok(()) };
     ledger.promise_handover(last).await?.map_err(|signed| Error::Ceremony {

@@ -69,8 +69,8 @@ fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
     }
 }
 
-/// Returns the first spec with an up-to-date Gloas schedule, or else the first spec. The other components must be tested for Gloas even if
-/// the first beacon node is outdated.
+/// Returns the first spec with an up-to-date Gloas schedule, or else the first spec. This way, an outdated first beacon node does not
+/// prevent the Gloas checks for the rest of the setup.
 fn best_spec(endpoints: &[Endpoint]) -> Option<Spec> {
     let specs: Vec<&Spec> =
         endpoints.iter().flat_map(|endpoint| &endpoint.responses).map(|responses| &responses.spec).collect();

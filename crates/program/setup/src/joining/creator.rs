@@ -37,7 +37,7 @@ struct Saved {
     /// The invitees, starting at operator index 1.
     #[serde(rename = "others")]
     invitees: Vec<InvitedOperator>,
-    /// This node as the other operators know it. Set once all have joined.
+    /// This node's ENR, addresses and nickname, as sent to the other operators. Set once all have joined.
     me: Option<Member>,
     /// Whether this operator has confirmed the cluster definition.
     is_accepted: bool,
@@ -110,11 +110,11 @@ impl Creator {
         &self.key
     }
 
-    /// Returns the definition to agree on, or `None` until all operators have joined. It is available before the others confirm, and even
-    /// if setup is then aborted.
+    /// Returns the cluster definition that the operators are asked to confirm, or `None` until all have joined. It is available before the
+    /// others confirm, and even if setup is then aborted.
     ///
     /// # Errors
-    /// The saved records are invalid.
+    /// The saved setup state, such as a node's ENR, is invalid.
     pub fn agreement(&self, connection: &Connection) -> Result<Option<AgreedDefinition>, Error> {
         let Some((definition, members)) = self.definition()? else { return Ok(None) };
         let invitations = self.saved.invitees.iter().zip(1..).map(|(invitee, operator)| {

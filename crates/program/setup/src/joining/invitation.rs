@@ -23,16 +23,16 @@ pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 /// The size of the fields before the addresses: key, operator index, expiry, secret and parameter hash.
 const FIXED_BYTES: usize = 33 + 1 + 4 + 16 + 32;
 
-/// After the prefix, all invitations from one node start with the same `COMMON_LETTERS` characters. They differ in the next few characters,
-/// up to position `DISTINCT_LETTERS`.
+/// The number of characters after the prefix that are the same in all invitations from one node. The characters from there up to
+/// `DISTINCT_LETTERS` tell those invitations apart.
 const COMMON_LETTERS: usize = 52;
 const DISTINCT_LETTERS: usize = 56;
 
 /// Maximum number of addresses, and of relays, in an invitation.
 const MAX_PLACES: usize = 8;
 
-/// The operator index that marks an invitation to a running cluster. Invitations to a new cluster never use it, so earlier releases reject
-/// it.
+/// The operator index that marks an invitation to a running cluster. No invitation to a new cluster has this index, because it is the
+/// creator's. So releases that only support new clusters reject such an invitation.
 pub(super) const OF_RUNNING_CLUSTER: PeerIndex = PeerIndex(0);
 
 /// The random secret in an invitation.
@@ -165,8 +165,8 @@ impl Invitation {
         }
     }
 
-    /// The key with which the invited node connects until the operators have agreed. It proves that the node has the
-    /// invitation.
+    /// Returns the key with which the invited node connects until the operators have agreed on the cluster definition. Using this key
+    /// proves that the node has the invitation.
     pub fn key(&self) -> NodeKey {
         key(&self.creator, self.operator, &self.secret)
     }
@@ -221,7 +221,7 @@ impl Invitation {
     }
 }
 
-/// Derives an invitation's connection key from its secret.
+/// Derives the temporary identity key with which an invited node connects, from the invitation's secret.
 pub(super) fn key(creator: &NodePublicKey, operator: PeerIndex, secret: &Secret) -> NodeKey {
     let hash = Sha256::new().chain_update(b"phalanx invitation").chain_update(creator.to_bytes());
     let hash =

@@ -36,7 +36,8 @@ const SILENCE: Duration = Duration::from_secs(5);
 /// How many seconds this node waits beyond the creator's deadline, because the last operator may join at the last moment.
 const GRACE: u64 = 5;
 
-/// The setup state of an operator who was invited to a new cluster. Everything that it has committed to is saved on disk.
+/// The setup state of an operator who was invited to a new cluster. What the operator has learned and confirmed is saved on disk, so that
+/// setup can resume after a restart.
 pub struct Invitee {
     path: PathBuf,
     key: NodeKey,
@@ -50,9 +51,9 @@ struct Saved {
     /// The cluster parameters, once this node has joined.
     #[serde(rename = "terms")]
     params: Option<ClusterParams>,
-    /// All nodes, when all have joined.
+    /// The ENR, addresses and nickname of every node in the cluster. `None` until all have joined.
     members: Option<Vec<Member>>,
-    /// Whether this operator has confirmed. From then on its node no longer uses the invitation.
+    /// Whether this operator has confirmed the cluster definition. From then on, the node no longer uses the invitation.
     is_accepted: bool,
     /// This node's rejection of the cluster configuration, if it has not been delivered to the creator's node yet.
     #[serde(default)]
@@ -76,8 +77,8 @@ impl Saved {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Rejection {
     why: String,
-    /// True if the creator's node sent data that differs from the invitation or from its own earlier responses. False if this operator
-    /// declined.
+    /// True if the node that sent the invitation reported cluster parameters or a node list that contradict the invitation or its own
+    /// earlier responses. False if this operator declined.
     differs: bool,
 }
 
@@ -282,7 +283,7 @@ impl Invitee {
 /// An invitee's in-memory state while it polls the creator, until its operator confirms.
 struct Joining<'a> {
     invitee: &'a mut Invitee,
-    /// This node with its current addresses.
+    /// This node's ENR, nickname and current addresses, as sent to the cluster's creator.
     me: Member,
     host: &'a Host,
     /// Receives this operator's decision while the confirmation prompt is open.
@@ -306,7 +307,8 @@ struct Joining<'a> {
 enum End {
     /// This operator declined the definition, which aborts setup for everyone.
     Declined,
-    /// The creator's node contradicted the invitation or itself, which aborts setup for everyone.
+    /// The creator's node sent cluster parameters or a node list that differ from the invitation or from its earlier responses. This aborts
+    /// setup for everyone.
     Differs(String),
     /// Setup failed, and the other operators need no notification. Either the failure concerns only this node, or they already know of it.
     Failed(Error),
@@ -423,7 +425,8 @@ impl Joining<'_> {
         self.invitee.forget().err().unwrap_or_else(|| failed(why))
     }
 
-    /// Fails if the deadline has passed. A node that has already joined remains a member.
+    /// Fails if the deadline for joining and confirming has passed. A node that has already joined keeps its place in the cluster, so its
+    /// operator can run the command again.
     fn require_time_left(&self) -> Result<(), Error> {
         if unix_now() < self.until + GRACE {
             return Ok(());

@@ -11,7 +11,8 @@ const MAX_ADDRESS: usize = 200;
 /// Maximum length of a nickname, in characters.
 const MAX_NICKNAME: usize = 32;
 
-/// A node's description of itself. If `record` is empty, the node does not join, and only receives the cluster parameters.
+/// The details that a node sends about itself when it joins. A node that sends an empty `record` (ENR) only asks for the cluster
+/// parameters, and is not added to the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Member {
     /// The node's signed record (ENR).
@@ -53,7 +54,8 @@ pub(super) struct Request {
     pub(super) knows_params: bool,
     /// Whether the invitee declines the proposed cluster definition.
     pub(super) declines: bool,
-    /// Whether the invitee declines because the cluster parameters or the list of nodes differ from what the creator sent earlier.
+    /// Whether the invitee declines because the creator's responses were inconsistent: the cluster parameters or the list of nodes changed
+    /// between responses.
     #[serde(default)]
     pub(super) differs: bool,
 }

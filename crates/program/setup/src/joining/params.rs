@@ -172,7 +172,8 @@ impl ClusterParams {
     }
 }
 
-/// The number of five-digit groups in a fingerprint. Each is derived from `BYTES` bytes of scrypt output.
+/// The number of five-digit groups in the verification code that operators compare during setup. Each group is derived from `BYTES` bytes
+/// of scrypt output.
 const GROUPS: usize = 5;
 const BYTES: usize = 8;
 const GROUP: u64 = 100_000;

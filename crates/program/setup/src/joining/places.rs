@@ -127,7 +127,8 @@ pub(super) fn ways_out(forward: &str) -> String {
     )
 }
 
-/// This machine's addresses, without those that a VPN hides.
+/// Returns this machine's IP addresses. Omits any public address that outgoing traffic does not reveal anyway, such as the home address of
+/// a machine behind a VPN.
 fn interfaces() -> Vec<IpAddr> {
     let found = if_addrs::get_if_addrs()
         .inspect_err(|error| tracing::debug!(%error, "Failed to list network interfaces"));

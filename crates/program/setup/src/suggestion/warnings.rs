@@ -17,7 +17,8 @@ use store::fees::{self, LastPaid};
 /// The registration that is in effect for each validator.
 pub type Registrations = BTreeMap<GroupKey, ValidatorRegistration>;
 
-/// Returns a warning for each other suggestion that cannot be executed alongside this one, or where one may cancel the other.
+/// Returns a warning for each other suggested cluster change that conflicts with `entry`. Two changes conflict if they cannot be executed
+/// together, or if one may cancel the other.
 pub fn conflicts(pool: &SuggestionPool, entry: &Entry, now: u64) -> Vec<String> {
     let conflicts = |other: &&Entry| {
         let counts = match other.state(now) {
@@ -46,7 +47,8 @@ pub fn conflicts(pool: &SuggestionPool, entry: &Entry, now: u64) -> Vec<String> 
     pool.entries().into_iter().filter(conflicts).map(warning).collect()
 }
 
-/// Returns the warnings about signed exits for a change that replaces the key shares, and none for other changes.
+/// Returns warnings about how replacing the key shares affects voluntary exits that are already signed. Returns none if `content` does not
+/// replace the shares.
 ///
 /// `partial_exits` loads the exits that this operator, `me`, has signed and that are still incomplete.
 pub fn signed_exits(
@@ -146,11 +148,14 @@ pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations
     ))
 }
 
-/// Returns a warning if a registration changes the gas limit and also reverts to the lock's fee recipient or a previous one. The author may
-/// have meant to change only the gas limit. The `fee_recipients_as_of` field marks such a change, but cannot be relied on: earlier releases
-/// do not write it, and no signature covers it.
+/// Returns a warning if a registration in `messages` changes the gas limit and also reverts the fee recipient to an earlier one, such as
+/// the lock's. The author may have meant to change only the gas limit.
 ///
-/// `paid_instead` has the fee recipients that the node uses in place of those in `present`.
+/// `present` has the current registrations. `paid_instead` has the fee recipients that the node actually uses, where they differ from
+/// `present`.
+///
+/// The `fee_recipients_as_of` field marks a change of only the gas limit, but cannot be relied on: earlier releases do not write it, and no
+/// signature covers it.
 pub fn returning_fees(
     messages: &[ValidatorRegistration],
     lock: &Lock,

@@ -32,7 +32,7 @@ pub struct Facts {
     pub(super) is_finalizing: bool,
     /// The queued deposits of each validator of the lock. It is empty until the queue is read.
     pub(super) deposits: BTreeMap<GroupKey, Paid>,
-    /// The Gwei in the deposit queue for each known validator, including those that are not in the lock.
+    /// The Gwei in the deposit queue for each validator in `validators`, even one that is not in the cluster lock.
     pub(super) top_ups: Option<BTreeMap<GroupKey, u64>>,
     /// Maps the source of each pending consolidation to its target.
     pub(super) consolidations: Option<BTreeMap<ValidatorIndex, ValidatorIndex>>,
@@ -43,10 +43,12 @@ pub struct Facts {
     pub(super) sync_members: Option<BTreeMap<ValidatorIndex, Epoch>>,
 }
 
-/// One validator's deposits in the queue, without those that the chain will drop.
+/// One validator's deposits in the chain's queue. Omits those that the chain will discard, such as a first deposit with an invalid
+/// signature.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Paid {
-    /// The validator's balance when the chain's deposit queue was read. Any later increase is assumed to come from those queued deposits.
+    /// The validator's balance when the chain's deposit queue was read. The growth since then shows which of the queued deposits have been
+    /// credited, without reading the queue again.
     pub(super) balance: u64,
     /// The withdrawal credentials that the validator will have, if it is not on chain yet.
     pub(super) credentials: Option<Hash32>,

@@ -63,8 +63,8 @@ pub struct Request {
     pub action: Action,
     /// The validators to act on. Only the sources of a consolidation may be outside the cluster.
     pub validators: Vec<Named>,
-    /// The value of `--stake-goes-to`. It confirms the withdrawal address of the validator that receives funds, in case that address
-    /// differs from the cluster lock's or from a source validator's.
+    /// The value of `--stake-goes-to`, which confirms the withdrawal address of the validator that receives the funds. It is required if
+    /// that address differs from the one in the cluster lock, or from that of a consolidation's source validator.
     pub stake_goes_to: Option<Address>,
 }
 
@@ -73,7 +73,7 @@ pub struct Request {
 pub struct Checked {
     /// The chain ID for the transactions.
     pub chain_id: u64,
-    /// One transaction per validator.
+    /// The transactions that carry out the requested action, one per validator.
     pub transactions: Vec<Transaction>,
     /// The consequences of the transactions, as one note per line.
     pub notes: Vec<String>,
@@ -179,8 +179,10 @@ impl Request {
         Ok(Checked { chain_id: chain_id(lock, facts)?, transactions, notes })
     }
 
-    /// Checks the target's withdrawal address, which is the only way to get funds back out. It must match the lock's address and that of
-    /// every source, or the address that the owner typed.
+    /// Checks the withdrawal address of `target`, the validator that receives funds, because the funds can only ever be withdrawn there.
+    ///
+    /// The address must match `--stake-goes-to` if that is given. Otherwise it must match the address in the cluster lock, and that of all
+    /// `sources`, the validators that are consolidated into `target`.
     fn require_owner(&self, lock: &Lock, target: &Owned<'_>, sources: &[Owned<'_>]) -> Result<(), String> {
         if let Err(burned) = burn::check(lock.definition.fork_version, [(Money::Stake, target.address)]) {
             return target.refuse(format!("must not receive funds: {}", burned.0));

@@ -20,9 +20,11 @@ pub(super) struct Rules {
     pub(super) spec: Spec,
     /// The preset's constants, overridden by any that a beacon node reported.
     constants: BTreeMap<String, String>,
-    /// The chain ID that a beacon node reported. It never falls back to the preset, whose value would send a transaction to mainnet.
+    /// The chain ID that a beacon node reported. There is no default, because the built-in constants hold mainnet's ID, and a testnet
+    /// transaction could end up on mainnet.
     pub(super) chain_id: Option<u64>,
-    /// The deposit contract that a beacon node reported. It never falls back to the preset, which has mainnet's address.
+    /// The deposit contract that a beacon node reported. There is no default, because the built-in constants hold mainnet's address, which
+    /// is wrong on other networks.
     pub(super) deposit_contract: Option<Address>,
 }
 

@@ -54,8 +54,10 @@ pub fn summaries(
     lock.validators.iter().enumerate().map(summary).collect()
 }
 
-/// Returns the validator's deposits that are still queued. Returns `None` if the queue has not been read. Also returns `None` if the
-/// balance has since grown by more than all the deposits that were in the queue.
+/// Returns the validator's deposits that are still queued. Deposits count as credited once the balance has grown by their amount since the
+/// queue was read.
+///
+/// Returns `None` if the queue has not been read, or if the balance has grown by more than all the deposits that were in it.
 pub(super) fn still_queued<'a>(facts: &'a Facts, key: &GroupKey) -> Option<&'a [(u64, Epoch)]> {
     let paid = facts.deposits.get(key)?;
     let balance = facts.validators.get(key).map_or(0, |known| known.balance);
@@ -120,7 +122,8 @@ pub(super) fn balance_of(validator: &Validator) -> Balance {
     Balance { effective: validator.details.effective_balance.unwrap_or(first.effective), ..first }
 }
 
-/// Determines the stage of a pending validator that has `balance` from epoch `since` on, and will receive the `later` deposits.
+/// Determines whether a pending validator's deposits are enough to activate it, and estimates when. `balance` is its balance as of epoch
+/// `since`. `later` lists its queued deposits, each with the epoch in which it will be credited.
 fn with_deposits(facts: &Facts, balance: Balance, since: Epoch, later: &[(u64, Epoch)]) -> Standing {
     let amounts: Vec<u64> = later.iter().map(|(amount, _)| *amount).collect();
     // Each deposit has at least 1 ETH, so this bounds the work for a validator that somebody floods with them.

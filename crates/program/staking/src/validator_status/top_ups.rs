@@ -9,7 +9,7 @@ use super::rules::sum;
 /// Explains what happens to a queued deposit if its validator exits, or is the source of a consolidation.
 pub(super) const PAID_BACK: &str = "It will earn nothing: the chain holds it until the validator has exited, then pays it to the withdrawal address.";
 
-/// Explains what happens to a queued deposit if its validator stays active.
+/// The sentence that ends the warning about a queued deposit, for a validator that is neither exiting nor being consolidated into another.
 pub(super) const ADDED_LATER: &str = "It is not included in the balance yet.";
 
 /// Returns a warning about the queued deposits for these validators, if any. `fate` explains what will happen to the deposits.

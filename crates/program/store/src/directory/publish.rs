@@ -241,10 +241,10 @@ impl Draft {
     }
 }
 
-/// Empties a draft directory that a killed process has left behind.
+/// Empties `draft`, a staging directory that a killed process has left behind.
 ///
-/// The killed process may already have moved some files from the draft into the target directory. The draft directory itself therefore
-/// stays, so that a later run can detect that the target is incomplete.
+/// The empty directory is kept as a sign to later runs that the target directory is incomplete. The killed process may have moved only some
+/// of the files there.
 fn clear_draft(draft: &Path) -> io::Result<()> {
     for entry in fs::read_dir(draft)? {
         remove(&entry?.path());

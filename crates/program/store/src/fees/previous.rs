@@ -48,11 +48,12 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")
 }
 
-/// Returns the fee recipients that the old node passes to the new node after a cluster change. The current recipients come from the
-/// registrations in `in_effect`. The previous recipients come from the old node's file at `path`.
+/// Returns the fee recipient history to carry over to the new data directory after a cluster change. The current recipients come from
+/// `in_effect`, and the previous ones from the old node's file at `path`.
 ///
-/// For two epochs after a fee recipient changes, a node also accepts the previous recipient. The cluster lock may contain an address that
-/// was replaced long ago. Without the handover, the new node would treat that address as just replaced, and accept it for two more epochs.
+/// For two epochs after a fee recipient changes, a node also accepts the previous one. A node without this history would see the lock's
+/// address differ from `in_effect`, and assume that the change has only just happened. It would then accept a long-replaced address for two
+/// more epochs.
 pub fn handed_over(
     path: &Path,
     in_effect: &[SignedValidatorRegistration],

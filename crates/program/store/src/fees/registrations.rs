@@ -21,7 +21,7 @@ use crate::Error;
 use crate::cluster_files::verified::VerifiedMarker;
 use crate::cluster_files::{Membership, invalid};
 
-/// Registrations that have passed the verification, or that need none.
+/// The cluster's builder registrations, once their signatures have been verified, or if verification is skipped.
 #[derive(Clone)]
 enum VerifiedRegistrations {
     /// The registrations are read from the cluster lock on demand, which avoids a second copy in memory.

@@ -42,7 +42,7 @@ pub(super) struct Request {
 pub(super) enum Query {
     /// Reads a page of the ledger. The request's lock hash is ignored, because the client might not know the cluster lock.
     Read(PageRequest),
-    /// Checks, stores or removes the last epoch of the key shares.
+    /// Checks, stores or removes the last epoch in which the key shares may sign before new shares replace them.
     #[serde(untagged)]
     Handover(Command),
 }
@@ -62,8 +62,8 @@ pub(super) enum PageReply {
     Refused(String),
 }
 
-/// Sends a command to the node at `socket`. The command concerns the last epoch in which the key shares may sign. Returns `None` if no node
-/// listens there.
+/// Asks the node at `socket` to check, store or remove the last epoch in which its key shares may sign. Returns `None` if no node listens
+/// there.
 pub(super) async fn request(socket: &Path, lock_hash: Root, command: Command) -> io::Result<Option<Reply>> {
     exchange(socket, &Request { lock_hash, query: Query::Handover(command) }).await
 }

@@ -147,11 +147,10 @@ async fn execute_command(
     reply
 }
 
-/// Refuses `command` while the node runs a ceremony of its own. Call this only for commands from another process, which are never part of
-/// that ceremony.
+/// Rejects `command`, which must come from another process, while this node is running a key ceremony.
 ///
-/// The node's ceremony writes the key shares' expiry epoch to the ledger. The ledger does not record who wrote an expiry. So a ceremony in
-/// another process could remove that expiry, or mistake it for its own.
+/// A ceremony stores in the slashing protection database the last epoch in which the old key shares may sign. The database does not record
+/// who stored it. So a second ceremony could remove the first one's epoch, or mistake that epoch for its own.
 pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: Command) -> Option<Reply> {
     // `Command::Unchanged` only checks whether an expiry is stored, so it is always allowed.
     if command == Command::Unchanged {

@@ -20,8 +20,9 @@ pub(super) struct Declaration {
     pub(super) path: PathBuf,
     /// The signing history of the cluster's validators, as read from the file.
     pub(super) history: Interchange,
-    /// The error that prevents renaming the file, which would mark it as imported. Never create a ledger from a file with this error. If
-    /// that ledger were lost, the node would import the outdated file again.
+    /// Why the signing history file cannot be renamed to mark it as imported, if it cannot.
+    ///
+    /// Never create a ledger from the file while this is set. If that ledger were lost, the node would import the outdated file again.
     pub(super) marking_error: Option<io::Error>,
 }
 
@@ -83,8 +84,8 @@ fn read(path: &Path, owner: &Owner) -> Result<Interchange, Error> {
     Ok(declared)
 }
 
-/// Writes a declared history next to the lock, or next to the ledger if the lock's directory is read-only. Replaces an earlier declaration
-/// at that path.
+/// Writes `history` to the file that the ledger imports later, replacing any earlier version. The file is next to the cluster lock, or next
+/// to the ledger if the lock's directory is read-only.
 pub(super) fn write(data: &DataDirectory, history: &Interchange) -> Result<PathBuf, Error> {
     let json = history.to_json();
     let replace = |place: &Path| {

@@ -1,13 +1,13 @@
-//! Two marker files next to the ledger. Each is written when a node first starts. After a restart, the marker makes the node resume an
-//! unfinished safety check.
+//! Two marker files that make a restarted node resume an unfinished safety check. Each is written next to the ledger when a node first
+//! starts.
 //!
 //! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with these keys. So at its
-//! first start, the node watches for such attestations. After a restart, the node resumes this check if the marker still exists. A
-//! restarted node never starts a new check, which would mistake the cluster's own attestations for another client's.
+//! first start, the node watches for such attestations. A restart only resumes an unfinished check. A new check would mistake the cluster's
+//! own attestations for another client's.
 //!
-//! **After Charon.** A Charon node keeps no ledger, so a new ledger in its directory is missing Charon's signatures. While the marker
-//! exists, the node signs only after the last epoch and slot that Charon could have signed. The node also ignores `--trust-ledger` until
-//! the rollback check has passed.
+//! **After Charon.** Charon keeps no ledger, so a new ledger in its directory is missing Charon's signatures. While this marker exists, the
+//! node signs only after the last epoch and slot that Charon could have signed. The node also ignores `--trust-ledger` until its peers have
+//! confirmed that the ledger is up to date.
 
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ use crate::{DataDirectory, Error, directory, names};
 /// marker file then records that the check has begun.
 ///
 /// # Errors
-/// A declared history cannot be read, or the marker cannot be written.
+/// A signing history file that is waiting to be imported cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
     let needs_check = needs_doppelganger_check(data, now)?;
     if needs_check && data.node_state().wait.is_none() {
@@ -32,10 +32,10 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     Ok(needs_check)
 }
 
-/// Returns what [`begin_doppelganger_check`] would, without writing anything.
+/// Returns whether this start needs a doppelganger check. Unlike [`begin_doppelganger_check`], writes nothing.
 ///
 /// # Errors
-/// A declared history cannot be read.
+/// A signing history file that is waiting to be imported cannot be read.
 pub fn needs_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
     // `wait` is set during an unfinished doppelganger check.
     let has_unfinished_check = data.node_state().wait.is_some();
@@ -61,13 +61,16 @@ pub fn awaits_doppelganger_check(data: &DataDirectory) -> Result<bool, Error> {
     Ok(are_keys_split(data) && !exists(data.ledger())?)
 }
 
-/// Requests a doppelganger check for the node's first start, because an imported history may come from another client that is still
-/// running. Returns whether the marker file for the check was written.
+/// Schedules a doppelganger check for the node's first start, because an imported history may come from a client that is still running.
+/// Returns whether the marker file for the check was written.
 ///
 /// Call this before importing a history. `last_target` is the history's highest target epoch.
 ///
-/// Does nothing if a node has already run here. Also does nothing after a ceremony for new key shares. The old shares keep signing until an
-/// agreed last epoch, so the check would mistake them for a doppelganger.
+/// Does nothing in two cases:
+///
+/// - A node has already run in this directory.
+/// - The key shares come from a resharing. The old shares keep signing until the key rotation, and the check would mistake them for a
+///   doppelganger.
 ///
 /// # Errors
 /// The directory or a signing history file cannot be read, or the marker cannot be written.
@@ -90,8 +93,10 @@ pub fn begin_doppelganger_check_at_import(
     Ok(true)
 }
 
-/// Whether the key shares from before a resharing might still sign. That is the case if a signing history awaits import and has an
-/// attestation for epoch `now` or later. If `now` is unknown, any attestation counts.
+/// Whether the key shares from before a resharing might still sign.
+///
+/// A resharing writes a signing history whose latest attestation marks the old shares' last epoch. So this returns true if a history that
+/// awaits import has an attestation for epoch `now` or later. If `now` is unknown, any attestation counts.
 fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result<bool, Error> {
     for file in declaration::find(data)? {
         let Some(last_target) = last_target_of_any_validator(&read_history(&file)?) else { continue };

@@ -34,8 +34,8 @@ pub struct OldShares {
 }
 
 impl OldShares {
-    /// Lists the node's archived keystores. The key shares of the `present` lock are normally still in use. So an archive of that lock is
-    /// listed only if the operator has left the cluster.
+    /// Lists the node's archived keystores. Skips any archive of `present`, the current cluster lock, because those key shares are still in
+    /// use, unless the operator has left the cluster.
     ///
     /// # Errors
     /// A directory cannot be read.

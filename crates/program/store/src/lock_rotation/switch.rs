@@ -139,8 +139,8 @@ impl Switching<'_> {
         }
     }
 
-    /// Archives a next lock that is outdated. That lock added validators, but the cluster replaced the key shares before this node could
-    /// switch to it.
+    /// Archives the pending cluster lock instead of switching to it. This is needed when the pending lock adds validators, and the cluster
+    /// replaces the key shares before this node has switched.
     fn archive_outdated_next_lock(&self) -> Result<(), Error> {
         // `abandon` expects a suggestion's ID, but uses it only to name the archive's directory. So the lock's hash can stand in.
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
@@ -165,8 +165,8 @@ impl Switching<'_> {
         make_directory(&self.lock_rotation.directory.join(names::EXITS))
     }
 
-    /// Writes the file with the proofs that locks were replaced. If `add_own_report` is true, the node first signs its own report of this
-    /// change.
+    /// Saves the operators' signed reports which prove that older cluster locks were replaced. If `add_own_report` is true, the node first
+    /// signs and adds its own report for the lock that it is switching away from.
     fn store_replacement_proofs(&mut self, add_own_report: bool) -> Result<(), Error> {
         if add_own_report && let Some(id) = self.lock_rotation.suggestion() {
             self.replacement_proofs.report(Replacement { last_epoch: self.last_epoch, id });
@@ -205,8 +205,11 @@ impl Switching<'_> {
         sync_parent(&exits)
     }
 
-    /// Updates the stored record of each peer's highest signed epochs and slots to use the peer indices of the next lock. Then moves the
-    /// files that come with the next lock into the data directory, and deletes obsolete files.
+    /// Prepares the data directory for the next cluster lock:
+    ///
+    /// - Renumbers the peers in the file that records the highest epochs and slots that each has signed.
+    /// - Moves in the files that come with the next lock.
+    /// - Deletes obsolete files.
     fn carry_over_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
         WatermarkFile::carry_over(data, &self.previous, &self.next);

@@ -55,15 +55,15 @@ impl TryFrom<serde_json::Value> for Number {
 /// One setting in which the file differs from the cluster's settings.
 struct Difference {
     what: String,
-    /// The command or option that resolves the difference by changing the cluster's or this node's setting to the value in the proposer
-    /// config file.
+    /// The command or option that makes the cluster, or this node, adopt the value in the proposer config file.
     adopt: Option<String>,
 }
 
 impl Settings {
-    /// Returns what is wrong with a file that Phalanx must not overwrite.
+    /// Compares a proposer config that Phalanx must not overwrite with these settings, and returns the problem, if any.
     ///
-    /// A file is compared even if no validator client signs: after a migration it may be the only record of a fee recipient change.
+    /// The comparison runs even if no validator client signs. After a migration from Charon, the file may be the only record of a fee
+    /// recipient change.
     pub fn problem_with(&self, existing: &Existing, path: &Path, has_client: bool) -> Option<Problem> {
         let path = path.display();
         let delete = if has_client {
@@ -163,8 +163,11 @@ impl Settings {
         differences
     }
 
-    /// Returns a description of the affected validators, and a `--validators` flag that limits the recommended command to the first of
-    /// them. The flag is empty if the proposer config file has the same value for all of the cluster's validators.
+    /// Returns two strings for a warning about the `affected` validators: their description, and a `--validators` flag for the command that
+    /// fixes the difference.
+    ///
+    /// The flag selects the first affected validator. It is empty if all validators are affected and have the same value in the proposer
+    /// config, because one command then fixes them all.
     fn scope<T: PartialEq>(&self, affected: &[(&ValidatorSettings, T)]) -> (String, String) {
         let (first, value) = &affected[0];
         if affected.len() == self.validators.len() && affected.iter().all(|(_, other)| other == value) {

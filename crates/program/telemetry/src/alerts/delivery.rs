@@ -35,7 +35,8 @@ pub(super) struct Failure {
     pub(super) why: String,
     /// The minimum delay before the next attempt. `None` if the same request would fail again.
     retry_after: Option<Duration>,
-    /// Whether the URL or its credentials may be wrong, in which case only a few attempts are made.
+    /// Whether the service rejected the request in a way that suggests a wrong URL or wrong credentials. If so, only a few attempts are
+    /// made.
     is_rejection: bool,
 }
 

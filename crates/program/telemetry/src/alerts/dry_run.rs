@@ -17,7 +17,7 @@ pub struct DryRun {
     scheduler: AlertScheduler,
     now: u64,
     blind_until: Slot,
-    /// The keys of all warning and failure alerts sent so far.
+    /// The identifiers (`Alert::key`) of all warning and failure alerts sent so far.
     pub alarms: Vec<String>,
     /// The keys of the alerts that were announced as resolved. They accumulate until the caller takes them.
     pub ended: Vec<String>,

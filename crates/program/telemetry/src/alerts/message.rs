@@ -75,8 +75,8 @@ impl Message {
         self.alerts.first().map_or("", |worst| &worst.title)
     }
 
-    /// Returns the message body that follows the title. The cluster's failure margin comes early, because a phone shows only the first
-    /// lines.
+    /// Returns the message body that follows the title. It starts with how many more node failures the cluster can tolerate, because a
+    /// phone shows only the first lines.
     pub(super) fn text(&self, sender: &str) -> String {
         // The title of an outage already has it.
         let margin = self.margin.iter().filter(|margin| !self.title().ends_with(*margin));

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::message::{Alert, Message, State};
 use super::situation::{Concern, Situation, new_stage};
 
-/// An unreported problem is forgotten once it has been absent for this many seconds. Across shorter gaps its durations add up, so a node in
-/// a crash loop still triggers an alert.
+/// A problem that has not been reported yet is forgotten once it has been absent for this many seconds. If it returns sooner, its duration
+/// keeps counting from where it stopped. So a node in a crash loop still triggers an alert.
 const FORGOTTEN_AFTER_S: u64 = 60;
 
 /// How many seconds a problem must be gone before it is reported as resolved, indexed by its number of relapses.
@@ -63,7 +63,7 @@ struct SentAlert {
     /// All causes that have been reported since the problem started.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     causes: BTreeSet<String>,
-    /// Whether the problem has at any time concerned a peer that was online but could not sign. See [`Concern::is_of_running_peer`].
+    /// True if, at any point during this problem, the affected peer was online but could not sign. See [`Concern::is_of_running_peer`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_of_running_peer: bool,
 }
@@ -71,7 +71,7 @@ struct SentAlert {
 /// The history of one problem since this process started.
 #[derive(Debug, Default)]
 struct Course {
-    /// The number of one-second scheduler steps in which the problem was present.
+    /// How long the tracked problem has been present, counted in one-second scheduler steps.
     steps: u64,
     last_seen: u64,
     /// The last time at which the problem was present, or could not be ruled out.
@@ -103,8 +103,9 @@ impl AlertScheduler {
         &self.memory
     }
 
-    /// Processes the current situation, and returns a message if one is due. Call this once a second. Nothing is queued: a message is the
-    /// difference between the situation and the record of sent alerts.
+    /// Returns an alert message if one is due. Call this once a second, with the current problems and events in `situation`.
+    ///
+    /// Nothing is queued. Each call compares `situation` with the alerts already sent, and reports what is new or resolved.
     pub(super) fn step(&mut self, now: u64, situation: &Situation) -> Option<Message> {
         let mut concerns: Vec<&Concern> = Vec::new();
         for concern in &situation.concerns {

@@ -44,7 +44,8 @@ pub(super) struct Sources<'a> {
     pub(super) peer_names: &'a [String],
     pub(super) spec: &'a Spec,
     pub(super) slot: Slot,
-    /// The last slot in which this node was unable to work, carried over from the previous `Situation`.
+    /// The last slot in which this node could not do its duties, and so may have missed what its peers did. The value comes from the
+    /// previous `Situation`.
     pub(super) blind_until: Slot,
     pub(super) earnings: Option<&'a Summary>,
     pub(super) fees: Vec<Fee>,
@@ -62,7 +63,8 @@ pub(super) struct Situation<'a> {
     knows_earnings: bool,
     /// One-off events, each with its Unix time. Some may have been reported already.
     pub(super) events: Vec<(u64, Alert)>,
-    /// The validators whose stage changes may be reported. Empty while those alerts are held back, such as when the cluster is down.
+    /// The validators to check for a change of status, such as an activation or exit, that needs an alert. Empty while such alerts are
+    /// suppressed, such as when the cluster is down.
     pub(super) validators: &'a [ValidatorSummary],
     pub(super) own_exits: BTreeSet<GroupKey>,
     /// The names of the nodes, in the operators' order. Empty while the node starts.
@@ -83,7 +85,8 @@ pub(super) struct Concern {
     pub(super) debounce_s: u64,
     /// The names of the problem's causes, if it can have several. A new cause triggers the alert again.
     pub(super) causes: BTreeSet<String>,
-    /// Whether the problem concerns a peer that is online but cannot sign. A new connection does not prove that such a problem is resolved.
+    /// Whether the problem is about a peer that is online but cannot sign. If so, the alert is not resolved just because that peer
+    /// reconnects.
     pub(super) is_of_running_peer: bool,
 }
 
@@ -163,8 +166,10 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Whether there is evidence that the problem with the alert key `key` is resolved. `is_of_running_peer`, from the problem's
-    /// [`Concern`], means that a peer was online but could not sign. A new connection from that peer is then not enough evidence.
+    /// Whether there is evidence that the problem with the alert key `key` is resolved.
+    ///
+    /// Pass `is_of_running_peer` from the problem's [`Concern`]. It is true if a peer was online but could not sign. That peer must then
+    /// show that it can sign, and reconnecting is not enough.
     pub(super) fn proves_end_of(&self, key: &str, is_of_running_peer: bool) -> bool {
         let Some((facts, verdict)) = &self.diagnosis else { return false };
         let subject = if key == START { Subject::NotReady } else { Subject::from(key.to_owned()) };
@@ -204,8 +209,10 @@ fn epoch_s(spec: &Spec) -> u64 {
     spec.slots_per_epoch * spec.slot_duration_ms / 1_000
 }
 
-/// Returns the problems to report if this node or its peers take too long to start. The problem for slow peers uses the alert key of a
-/// cluster outage, so an outage that was already reported stays open until the restarted nodes sign.
+/// Returns the problems to report if this node or its peers take too long to start.
+///
+/// Slow peers are reported under the same alert key as a cluster outage. This keeps an existing outage alert open until the restarted nodes
+/// sign.
 fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<Concern> {
     let debounce_s = START_EPOCHS * epoch_s(spec);
     let mut concerns = Vec::new();
@@ -364,8 +371,8 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     })
 }
 
-/// Whether a block was missed in the slot of this failure. Checks the raw observations in `facts`, because the diagnosis derived from them
-/// hides missed blocks while the cluster is down.
+/// Whether a block proposal was missed in `failure.failed_slot`. Reads `facts` directly, because the result of `diagnose` omits missed
+/// blocks while the cluster is down.
 fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
     remembered(facts).iter().any(|other| {
         other.key == Subject::Loss(DutyKind::Proposer) && other.failed_slot == failure.failed_slot
@@ -479,8 +486,10 @@ fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
     summary.proposals.iter().map(alert).collect()
 }
 
-/// Builds a block's alert from this node's own view. A missed block is reported once it has a reason and is no longer in doubt. For a
-/// proposed block, the alert waits for the reward until the next epoch is over.
+/// Builds the alert for a block proposal from this node's own observations.
+///
+/// A missed block is reported once its cause is known and `BLOCK_DOUBT_SLOTS` have passed, because a lagging beacon node can make a block
+/// look missed. For a proposed block, the alert waits for the reward until the next epoch is over.
 fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {
@@ -502,8 +511,8 @@ fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Opt
 }
 
 impl Situation<'_> {
-    /// Whether the validator's stage deserves an alert. Stages caused by the operator's own deposit or exit do not, and a slashing is
-    /// reported as a problem instead.
+    /// Whether the validator's status on chain (its `stage`) deserves an alert. A status that results from the operator's own deposit or
+    /// exit does not. Neither does a slashing, which has its own alert.
     pub(super) fn is_noteworthy(&self, validator: &ValidatorSummary) -> bool {
         match validator.stage {
             Stage::Unknown | Stage::Queued | Stage::Activating | Stage::Slashed => false,
@@ -513,7 +522,8 @@ impl Situation<'_> {
     }
 }
 
-/// Builds the alert that these validators have reached a new stage. The stage is taken from the first validator.
+/// Builds the alert that these validators have a new status on chain, such as active or exited. The status is taken from the first
+/// validator.
 pub(super) fn new_stage(validators: &[&ValidatorSummary]) -> Option<Alert> {
     let first = validators.first()?;
     let subject = match (validators.len(), first.index) {

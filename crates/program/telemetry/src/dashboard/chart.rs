@@ -23,8 +23,8 @@ pub(super) const COLOURS: [(u8, u8, u8); 13] = [
     (230, 150, 190),
 ];
 
-/// The opacity of the bars for each attestation step. They differ in lightness, so that nobody has to distinguish colours. The second is
-/// drawn over the third, for a combined opacity of 0.6.
+/// The opacity of the bars for the three steps in the attestation timing chart. The bars differ in lightness, so that nobody has to
+/// distinguish colours. The second bar is drawn on top of the third, so it appears with an opacity of 0.6.
 const STEP_OPACITIES: [f64; 3] = [1.0, 0.43, 0.3];
 
 const AXES: RGBColor = RGBColor(125, 135, 145);

@@ -1,11 +1,13 @@
-//! Identifies missing proposer preferences as the root cause of a missed block under Gloas. A beacon node learns the fee recipient from
-//! these preferences, so without them its block pays another address even though no setting is wrong.
+//! Identifies missing proposer preferences as the root cause of a missed block under Gloas.
+//!
+//! A beacon node learns the fee recipient from these preferences. Without them, it builds a block that does not pay the cluster's fee
+//! recipient, even though no setting is wrong.
 
 use duty::{Duty, DutyKind, EngineEvent, Reason};
 use eth::Slot;
 
-/// Changes the reason for a missed block from a wrong fee recipient to missing proposer preferences, if `lacks_preferences` is true for its
-/// slot.
+/// Corrects the reason that `event` gives for a missed block. If `lacks_preferences` is true for the block's slot, `WrongFeeRecipient`
+/// becomes `NoPreferences`, because the missing proposer preferences are the real cause.
 pub fn without_preferences(mut event: EngineEvent, lacks_preferences: impl Fn(Slot) -> bool) -> EngineEvent {
     let cause = |duty: Duty, reason: Reason| {
         let is_of_block = matches!(duty.kind, DutyKind::Proposer | DutyKind::Payload);

@@ -11,8 +11,10 @@ use crate::metrics::delay_ms;
 /// This module's target name in log filters and the JSON log.
 const LOG_TARGET: &str = "telemetry::notices::published";
 
-/// The log topic of published attestations. These frequent lines have their own topic, because an INFO line resets the suppression of
-/// repeated warnings in its topic.
+/// The log topic for published attestations.
+///
+/// These frequent INFO lines need their own topic. Repeated warnings are suppressed only until the next INFO line in the same topic, so a
+/// shared topic would defeat the suppression.
 const TOPIC: &str = "duty";
 
 /// Collects per-validator results into the log lines for published attestations and blocks.

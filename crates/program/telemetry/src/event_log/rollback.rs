@@ -67,9 +67,10 @@ pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) 
     }
 }
 
-/// Logs an event of a node that was restored from a backup, which needs different wording. An outdated slashing protection database is
-/// expected after a restore. Also, the doppelganger check then looks for nodes that sign with a different set of key shares, rather than
-/// for a client with the full validator key.
+/// Logs `event` with wording for a node that was restored from a backup. The usual messages would mislead there:
+///
+/// - An outdated slashing protection database is expected after a restore.
+/// - The doppelganger check looks for nodes that sign with a different set of key shares, not for a client with the full validator key.
 pub(super) fn log_after_restore(event: &EngineEvent) {
     match event {
         EngineEvent::LedgerBehind { validators, seen, .. } => tracing::info!(
@@ -141,7 +142,7 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
     }
 }
 
-/// Describes one run of a node by its nonce and start time.
+/// Describes one process of a node for the log, by its start time and the first bytes of its unique ID.
 fn since(instance: InstanceId) -> String {
     let InstanceId { began, nonce } = instance;
     let name = const_hex::encode(&nonce[..4]);

@@ -4,8 +4,10 @@
 use duty::{Duty, DutyKind, EngineEvent, Reason, Time};
 use eth::{Slot, Spec};
 
-/// The reasons for a missed duty that only mean that something never reached this node. Just after a start or key rotation, they are
-/// reported as `StartedLate` or `Switch` instead. This node's own rejections and failures always keep their reason.
+/// The reasons for a missed duty that mean that this node never received something, such as its duties or the peers' partial signatures.
+///
+/// That is expected just after a start or a key rotation, so the reason is then reported as `StartedLate` or `Switch` respectively. This
+/// node's own rejections and failures always keep their reason.
 const UNSEEN: [Reason; 14] = [
     Reason::DutiesUnknown,
     Reason::BeaconNodeSilent,
@@ -23,8 +25,8 @@ const UNSEEN: [Reason; 14] = [
     Reason::PublicationUnseen,
 ];
 
-/// Adjusts an event whose duty started before the node did, at `started`. Anything that did not arrive is attributed to the late start, and
-/// no peer is reported as absent.
+/// Adjusts an event about a duty that began before `started`, the node's start time. If the duty was missed because this node did not
+/// receive some data or message, the reason becomes `StartedLate`. No peer is reported as absent.
 pub fn since_start(mut event: EngineEvent, started: Time, spec: &Spec) -> EngineEvent {
     let cause = |reason: Reason| if UNSEEN.contains(&reason) { Reason::StartedLate } else { reason };
     match &mut event {

@@ -28,7 +28,8 @@ const IDENTIFYING_FIELDS: [&str; 2] = ["index", "validator"];
 /// cause can fail many duties. The exception is lines about a block, so that each block is logged.
 const OCCASIONS: [&str; 4] = ["duty", "slot", "epoch", "key"];
 
-/// The `topic` of the duty tracker's log lines. If such a line has a `slot` field, it counts as being about that slot's block.
+/// The `topic` of the duty tracker's log lines. Such a line with a `slot` field is about a block, so it is not suppressed as a repeat of
+/// another slot's line.
 const TRACKER: &str = "tracker";
 
 /// The start of the ephemeral port range. These ports differ for each connection, so they do not make a line distinct.

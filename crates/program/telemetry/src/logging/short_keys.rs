@@ -20,8 +20,8 @@ pub(super) struct ShortKeys<M>(pub(super) M);
 pub(super) struct Line<W> {
     destination: W,
     shortens: bool,
-    /// Whether the line already names a peer, which makes the peer ID in its address redundant. A relay's address has to stay whole for
-    /// pasting.
+    /// Whether the line already names a peer, so that the peer ID in that peer's multiaddr is redundant. In other lines, such as those
+    /// about a relay, the multiaddr stays whole so that it can be pasted.
     names_peer: bool,
 }
 

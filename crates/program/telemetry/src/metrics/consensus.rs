@@ -68,8 +68,9 @@ pub(super) struct ConsensusMetrics {
     is_fast: Gauge,
     is_old: Family<OfNode, Gauge>,
     needs_full_blocks: Family<OfNode, Gauge>,
-    /// The number of rounds in the latest decision. It is 1 if the fast protocol decided before the first round's timeout, even in a later
-    /// round. Only the health checks use this gauge, so it is not exported to Prometheus.
+    /// The number of rounds that the latest decision took, ignoring rounds that cost no time. If the fast protocol decides within the first
+    /// round's timeout, the value is 1, whatever the actual round number. Only the health checks use this gauge, so it is not exported to
+    /// Prometheus.
     costly_rounds: Family<OfDuty, Gauge>,
 }
 
@@ -185,8 +186,8 @@ impl ConsensusMetrics {
         }
     }
 
-    /// Returns the number of rounds in the latest decision for this kind of duty. Rounds that were skipped before the first round's timeout
-    /// do not count.
+    /// Returns the number of consensus rounds in the latest decision for this kind of duty. Returns 1 if the fast protocol decided within
+    /// the first round's timeout, because any rounds that it skipped cost no time.
     pub(super) fn costly_rounds(&self, kind: DutyKind) -> i64 {
         self.costly_rounds.get(&OfDuty { duty: kind.name() }).map_or(0, |rounds| rounds.get())
     }

@@ -22,8 +22,8 @@ pub(crate) struct Readings {
     pub(crate) uses_fallback: bool,
     pub(crate) has_pending_validators: bool,
     pub(crate) registration_errors: u64,
-    /// The number of consensus rounds for the latest block or for the latest attestation, whichever needed more. Rounds that were skipped
-    /// before the first round's timeout do not count.
+    /// The number of consensus rounds for the latest block or for the latest attestation, whichever needed more. A decision of the fast
+    /// protocol within the first round's timeout counts as one round.
     pub(crate) rounds: i64,
     /// Whether the beacon node built the latest fetched block itself.
     pub(crate) is_block_local: bool,

@@ -133,7 +133,8 @@ impl UpstreamMetrics {
         self.head_delay.get_or_create(&address).observe(delay.as_secs_f64());
     }
 
-    /// Counts a head that the node follows, and whether it was late. A slow beacon node costs no attestation if another one is on time.
+    /// Counts a head that the node follows, and whether it arrived late. This is counted once for all beacon nodes, because a slow beacon
+    /// node costs no attestation if another beacon node reports the head on time.
     pub fn followed_head(&self, delay: Duration) {
         self.heads.inc();
         self.late_heads.inc_by(u64::from(delay > Duration::from_secs(4)));

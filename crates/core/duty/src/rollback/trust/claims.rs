@@ -7,8 +7,8 @@ use slashing::{AttestationEpochs, Behind, PreviousSignatures, Watermark};
 use super::Trust;
 
 impl Trust {
-    /// Whether any peer reports that this node signed an attestation for the validator with an unconfirmed source epoch. A source epoch is
-    /// confirmed if the ledger holds one that is at least as high, or if f + 1 peers report one that is at least as high.
+    /// Whether any peer claims that this node signed a higher source epoch for the validator than can be confirmed. The highest confirmed
+    /// epoch is the ledger's, or the one backed by f + 1 peers if that is higher.
     pub(super) fn has_unconfirmed_source(&self, validator: &Behind) -> bool {
         let ledger_source = validator.ledger.vote.map_or(Epoch(0), |vote| vote.source);
         let confirmed_source = ledger_source.max(self.agreed_source(&validator.key));
@@ -16,13 +16,12 @@ impl Trust {
         claimed_votes.any(|vote| vote.source > confirmed_source)
     }
 
-    /// Returns the validator's *floor*, its lower bound for signing, according to the peers' claims. `previous_bound` is the highest target
-    /// and slot that an earlier process of this node can have signed.
+    /// Returns the validator's *floor*, its lower bound for signing, according to the peers' claims.
     ///
-    /// Any single peer can raise the target or the slot up to `previous_bound`. A higher value needs f + 1 peers.
+    /// A single peer can raise the target epoch and the slot up to `previous_bound`, the highest that an earlier process of this node can
+    /// have signed. A lie then costs at most one epoch of attestations. Higher values need f + 1 peers.
     ///
-    /// A false target epoch costs only one epoch of attestations. But a false source epoch would stop attestations until that epoch is
-    /// final. So raising the source always needs f + 1 peers.
+    /// Raising the source epoch always needs f + 1 peers. A false source would stop attestations until the chain finalizes that epoch.
     pub(super) fn claimed_floor(&self, key: &GroupKey, previous_bound: PreviousSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
@@ -34,9 +33,8 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest epoch or slot that this node believes it has signed, given the peers' reports in `claimed`. `limit` is the
-    /// highest that an earlier process of this node could have signed. A single peer is believed up to `limit`. A higher value needs
-    /// reports from f + 1 peers.
+    /// Returns the highest credible epoch or slot from the peers' reports in `claimed`. A report is capped at `limit`, the highest that an
+    /// earlier process of this node could have signed, unless f + 1 peers back a higher value.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let capped = highest.min(limit);

@@ -1,5 +1,5 @@
-//! Limits that apply during the rollback check, which detects an outdated slashing ledger. They bound what this node may sign, and the past
-//! signatures that peers can credibly report having seen from it.
+//! Limits that apply during the rollback check, which detects an outdated slashing ledger. `Clearance` limits what this node may sign.
+//! `ChainTime` caps the epochs and slots that peers claim to have seen this node sign.
 
 use eth::{Epoch, Slot};
 use slashing::{AttestationEpochs, PreviousSignatures, Signable, Watermark};
@@ -12,7 +12,8 @@ pub(crate) struct ChainTime {
 }
 
 impl ChainTime {
-    /// Limits a peer's claim to what is possible. Epochs are lowered to at most `self.epoch`, and the block's slot to at most `self.slot`.
+    /// Caps the epochs and slot that a peer claims to have seen this node sign. Epochs are lowered to at most `self.epoch`, and the block's
+    /// slot to at most `self.slot`.
     pub(super) fn cap_claim(self, seen: Watermark) -> Watermark {
         let vote = seen.vote.map(|vote| AttestationEpochs {
             source: vote.source.min(vote.target).min(self.epoch),
@@ -27,11 +28,10 @@ impl ChainTime {
 pub(crate) enum Clearance {
     /// The node must sign no attestation and no block.
     Nothing,
-    /// The node may sign only for epochs and slots after the `PreviousSignatures` bound, because the ledger may have lost signatures up to
-    /// that bound.
+    /// The ledger may have lost signatures up to the epoch and slot in `PreviousSignatures`, so the node may sign only for later ones.
     ///
-    /// The `Watermark` is the floor stored in the ledger, at or below which the ledger refuses to sign. Signing also waits until that floor
-    /// has reached the bound, since a restart would forget the bound.
+    /// A restart would forget that restriction. So signing also waits until the ledger's own lower bound, stored on disk, is at least as
+    /// high. The `Watermark` is that stored bound.
     Above(PreviousSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
@@ -65,9 +65,8 @@ impl Clearance {
     }
 }
 
-/// Whether the ledger would refuse to sign again at the epoch or slot of any signature that it may have lost. That is the case if
-/// `stored_floor`, its signing limit on disk, is at or above `lost_bound`. Compares target epochs if `message` is an attestation, and slots
-/// if it is a block.
+/// Whether the ledger's lower bound for signing (`stored_floor`) has reached the highest epoch or slot of any lost signature
+/// (`lost_bound`). Compares target epochs if `message` is an attestation, and slots if it is a block.
 fn floor_covers_bound(stored_floor: Watermark, lost_bound: PreviousSignatures, message: Signable) -> bool {
     match message {
         Signable::Attestation { .. } => {

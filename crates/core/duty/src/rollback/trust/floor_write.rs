@@ -11,7 +11,7 @@ pub(super) enum FloorWrite {
     Due(Time),
     /// A write is in progress.
     UnderWay,
-    /// A write is in progress, but the floors to be stored have risen since it started, so a second write must follow.
+    /// A write is in progress, and a second write must follow, because the lower bounds for signing have risen since the first one started.
     UnderWayAndDue,
 }
 

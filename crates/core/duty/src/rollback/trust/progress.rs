@@ -44,8 +44,8 @@ impl Trust {
         })
     }
 
-    /// Counts the peers that have recorded our signatures for long enough. The recording must be uninterrupted, and must have begun at
-    /// least one epoch before the rollback check started.
+    /// Counts the peers whose replies reach back far enough for the rollback check. Such a peer has tracked this node's signatures without
+    /// a gap, starting at least one epoch before the check began.
     fn count_useful_replies(&self, window: &Window) -> usize {
         let has_seen_enough = |peer: &&PeerIndex| {
             let Some(since) = self.vouches_since(peer) else { return false };

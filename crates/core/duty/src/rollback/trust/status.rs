@@ -22,19 +22,20 @@ pub enum TrustReason {
 /// The progress of the rollback check while the node does not yet trust its ledger, and when signing will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
-    /// How many peers have replied with the highest signatures that they have seen from this node. A peer counts only if its uninterrupted
-    /// contact with this node began at least one epoch before the rollback check.
+    /// How many peers have reported the highest epochs and slot that they saw this node sign. A peer counts only if it has stayed in
+    /// contact with this node since at least one epoch before the check began.
     pub response_count: usize,
     /// How many peers must respond for the ledger to be trusted.
     pub needed: usize,
     /// Whether peers' clocks and the beacon node's head have confirmed the time.
     pub is_time_confirmed: bool,
-    /// The first slot for which the node signs a block. This assumes the worst case: no more replies arrive from peers.
+    /// The first slot for which the node signs a block. This assumes the worst case, in which no more peers reply to the rollback check's
+    /// queries.
     pub blocks_from: Slot,
-    /// The first epoch in which the node may sign attestations. Until `all_from`, an attestation also needs a source epoch high enough that
-    /// it cannot surround one that the ledger may have lost.
+    /// The first epoch in which the node may sign attestations. At first, they also need a high enough source epoch, so that they cannot
+    /// surround an attestation that the ledger has lost. That restriction ends in the epoch `all_from`.
     pub votes_from: Epoch,
-    /// The first epoch in which the rollback check no longer restricts attestations. From `votes_from` until this epoch, it allows only
-    /// those whose source epoch is too high to surround an attestation that the ledger may have lost.
+    /// The first epoch in which the node may sign attestations with any source epoch. Before this epoch, the rollback check rejects a low
+    /// source, because the attestation could surround one that the ledger has lost.
     pub all_from: Epoch,
 }

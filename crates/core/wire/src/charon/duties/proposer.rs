@@ -45,8 +45,11 @@ struct JsonBlock<'a> {
 /// Encodes an unsigned block as a header followed by SSZ. The header has the fork and the `BlockForm`, such as full or blinded. The decoder
 /// also accepts JSON.
 ///
-/// A Gloas block includes its locally built payload, but never the blobs. The node whose beacon node built the block publishes the blobs.
-/// That node may also hold back the payload, in which case a summary of the payload envelope precedes the block.
+/// A locally built Gloas block is encoded with its payload, but never with its blobs. The node whose beacon node built the block publishes
+/// the blobs.
+///
+/// That node may leave out the payload too. An `EnvelopeSummary`, with the payload envelope's root and fee recipient, then precedes the
+/// block.
 pub(crate) fn encode_value(proposal: &Proposal) -> Vec<u8> {
     if !proposal.is_payload_held() {
         return [&plain_header(proposal)[..], proposal.without_blobs().to_ssz()].concat();

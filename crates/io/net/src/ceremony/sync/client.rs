@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(7);
 /// Delay before the next report to a peer that is in a different ceremony or in none.
 const REFUSED_DELAY: Duration = Duration::from_secs(1);
 
-/// The part of a report that never changes.
+/// The fields that are the same in every ceremony step report that this node sends.
 #[derive(Clone)]
 pub(crate) struct ReportHeader {
     /// This node's signature of the definition hash.
@@ -91,7 +91,7 @@ impl SyncClient {
         }
     }
 
-    /// Sends reports until the peer responds with an error, and returns that error.
+    /// Keeps reporting this node's ceremony step to the peer until the peer responds with an error. Returns that error.
     async fn send_reports(&mut self) -> Result<String, SendError> {
         let (_, mut stream) = self.control.open(self.id, vec![PROTOCOL]).await?;
         let session = self.peers.new_session();

@@ -25,11 +25,13 @@ pub(crate) struct SyncServer {
     pub(crate) rates: RateLimiters,
 }
 
-/// The rate limit and burst for one peer's sync reports. Honest peers send ten a second, plus one for each step.
+/// How many ceremony step reports one peer may send per second. `BURST` is how many it may send at once. An honest peer sends ten a second,
+/// plus one whenever its step changes.
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 40;
 
-/// What our last response signalled to the peer. The peer's next report, or its closing of the stream, confirms receipt.
+/// What this node signalled in its response to the peer's last ceremony step report. The response counts as received once the peer sends
+/// another report or closes the stream.
 #[derive(Clone, Copy)]
 enum LastResponse {
     Nothing,
@@ -79,7 +81,8 @@ impl SyncServer {
         }
     }
 
-    /// Stores a report. Returns false if the peer already has a newer session.
+    /// Stores the ceremony step report that a peer sent on the stream with the ID `session`. Returns false if the peer has since reported
+    /// on a newer stream.
     fn note(&self, from: PeerIndex, session: u64, report: &SyncReport, rejection: Option<&str>) -> bool {
         let mut is_latest = true;
         self.peers.change(from, |peer: &mut PeerState| {

@@ -4,9 +4,11 @@ use std::time::{Duration, Instant};
 
 /// The length of one connection's turn on the shared uplink. A chunk holds at most as many bytes as the uplink can transmit in this time.
 const TURN: Duration = Duration::from_millis(2);
-/// The minimum and maximum chunk size per turn: from one packet to one full socket read.
+/// The minimum and maximum bytes that a connection sends before the next connection gets to use the uplink: one packet, and one full socket
+/// read.
 const TURN_BYTES: (u64, u64) = (1460, 64 << 10);
-/// The depth of the uplink's queue, similar to a good home router's. It also keeps the uplink busy while a connection's thread wakes up.
+/// How much data the uplink buffers, as transmission time. This is similar to a good home router. The buffer also prevents idle gaps when a
+/// connection's thread wakes up late.
 const QUEUE: Duration = Duration::from_millis(10);
 
 /// A node's simulated uplink, which all its connections share.
@@ -17,12 +19,12 @@ pub(super) struct Uplink {
     free: Instant,
 }
 
-/// The schedule for one chunk of bytes on the uplink.
+/// The result of queueing a chunk of bytes on the uplink: when the chunk will have been sent, and when the next one may be queued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Turn {
     /// When the chunk's last byte leaves the uplink.
     pub(super) left: Instant,
-    /// When the connection may queue its next chunk. Every connection waits for this, so they take turns.
+    /// When the connection may queue its next chunk. Until then, other connections can queue theirs, so the uplink is shared fairly.
     pub(super) next: Instant,
 }
 
@@ -31,14 +33,14 @@ impl Uplink {
         Uplink { mbit, free: now }
     }
 
-    /// Returns the maximum number of bytes that a connection may send in one turn.
+    /// Returns the maximum number of bytes that a connection may send before the next connection gets to use the uplink.
     pub(super) fn turn_bytes(&self) -> usize {
         let (least, most) = TURN_BYTES;
         let bytes = |mbit| (u64::from(mbit) * TURN.as_micros() as u64 / 8).clamp(least, most);
         self.mbit.map_or(most, bytes) as usize
     }
 
-    /// Queues a chunk of `bytes` bytes and returns its schedule.
+    /// Queues a chunk of `bytes` bytes. Returns when the chunk will have been sent, and when the connection may queue its next chunk.
     pub(super) fn send(&mut self, now: Instant, bytes: usize) -> Turn {
         let takes_ns = self.mbit.map_or(0, |mbit| bytes as u64 * 8000 / u64::from(mbit));
         self.free = self.free.max(now) + Duration::from_nanos(takes_ns);

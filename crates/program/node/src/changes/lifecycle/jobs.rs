@@ -14,7 +14,8 @@ use super::keys;
 use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::request::Request;
 
-/// The delay before another attempt to seal a share bundle. It is long because decrypting the keystores can be slow.
+/// The delay before another attempt to create a share bundle, an encrypted copy of this node's key shares. It is long because decrypting
+/// the keystores can be slow.
 const SEAL_RETRY_DELAY: Duration = Duration::from_secs(300);
 
 /// The minimum delay before a job that writes to disk may run again. It gives the node time to reread its directory and see that the job
@@ -27,7 +28,7 @@ pub(super) struct Jobs {
     recovery: Arc<RecoveryProtocol>,
     tasks: JoinSet<(Action, Result<(), Failure>)>,
     running: Vec<Action>,
-    /// The latest attempt at each action that is still due.
+    /// The result of the latest job for each action that `Lifecycle::step` still requests.
     attempts: Vec<Attempt>,
     pub(super) has_deleted_old_shares: bool,
 }
@@ -35,7 +36,7 @@ pub(super) struct Jobs {
 /// The result of a finished job, kept to report its failure and to delay the next attempt.
 struct Attempt {
     action: Action,
-    /// The earliest time at which the action may run again.
+    /// The earliest time at which a new job may be started for `action`.
     retry_at: Instant,
     error: Option<String>,
 }
@@ -60,7 +61,7 @@ impl Jobs {
         }
     }
 
-    /// Forgets the earlier attempts at every action that is not listed in `due`.
+    /// Forgets the errors and retry delays of all actions except those in `due`, the ones that still need to be executed.
     pub(super) fn keep_only(&mut self, due: &[Action]) {
         self.attempts.retain(|attempt| due.contains(&attempt.action));
     }
@@ -130,7 +131,7 @@ async fn run_on_own_thread(recovery: Arc<RecoveryProtocol>, action: Action) -> R
     result.await?
 }
 
-/// Executes a lifecycle action that blocks its thread.
+/// Executes an `action` that blocks its thread, such as verifying the next cluster lock or encrypting key shares.
 fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), Failure> {
     let context = &recovery.context;
     let data = &recovery.context.config.data;

@@ -1,4 +1,5 @@
-//! Executes the lifecycle actions that need access to key shares, a secret or the ledger.
+//! Executes the actions from `Lifecycle::step` that need the key shares, the secret key for decrypting a copy of them, or the slashing
+//! protection database.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,8 @@ use crate::keeper::request::Request;
 /// Sets `last` as the final epoch of the key shares, so that the slashing protection database rejects all later blocks and attestations.
 /// The shares can still sign exits, so the node keeps running.
 ///
-/// Logs a warning if `last` comes from the peers' proof that the shares expire, and the database had no final epoch before.
+/// If the database had no final epoch yet, and the node learned `last` from its peers' proof that its shares were replaced, a warning is
+/// logged.
 pub(super) async fn expire(context: &Context, last: Epoch) {
     let had_last_epoch = matches!(context.ledger.promised_handover().await, Ok(Some(_)));
     context.ledger.expire(last).await;

@@ -17,7 +17,7 @@ pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
     pub(super) backup_due: Option<reconfiguration::BackupNeed>,
-    /// Status text on the node's progress in recovering newer key shares from a share bundle.
+    /// Status text on a restored node's progress in recovering its newer key shares from an encrypted copy.
     pub(super) recovery: Option<String>,
     pub(super) next_failure: Option<String>,
     pub(super) old_shares_failure: Option<String>,
@@ -55,8 +55,8 @@ impl Snapshot {
             || self.has_ledger_query_failed
     }
 
-    /// Keeps the `earlier` snapshot's value of `disk.promised`, the last epoch in which the key shares may sign, if this snapshot failed to
-    /// read it from the slashing protection database.
+    /// Copies `disk.promised` from the `earlier` snapshot if the query to the slashing protection database failed this time.
+    /// `disk.promised` is the last epoch in which the key shares may sign.
     pub(super) fn with_last_epoch_fallback(mut self, earlier: &Snapshot) -> Snapshot {
         if self.has_ledger_query_failed {
             self.disk.promised = earlier.disk.promised;
@@ -120,7 +120,8 @@ impl Snapshot {
     }
 }
 
-/// Whether the node must restart to leave or re-enter its sandbox. Inside the sandbox, the node cannot read its key shares.
+/// Whether the node must restart to leave or re-enter its sandbox. A sandboxed node cannot read its key shares. So it leaves the sandbox
+/// when a key ceremony or a recovery needs the shares, and returns afterwards.
 fn needs_restart(protocol: &RecoveryProtocol) -> bool {
     let data = &protocol.context.config.data;
     let needs_key_shares = || UnconfinedReason::temporary_reason_in(data).is_some();

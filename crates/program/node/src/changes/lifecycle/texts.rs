@@ -1,4 +1,5 @@
-//! Shows the findings of the node lifecycle to the operator. The status always shows them. The log shows a finding only when it is new.
+//! Tells the operator about the state of the node's key shares, key rotations and backups. The status always shows this information. The
+//! log shows each message only when it is new.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,8 +31,8 @@ const KEPT: &str = "This node is keeping its old key shares in former-locks. Kee
 
 /// The message shown after the old key shares have been deleted.
 ///
-/// The recovery key in an old backup might be the only way to restore the current shares, so the message recommends a new backup before the
-/// old ones are destroyed.
+/// It recommends making a new backup before destroying the old backups. An old backup holds the key that decrypts the encrypted copy of the
+/// current shares, which might be the only way to restore them.
 const DELETED: &str = "All operators have backed up their current key shares, so this node has deleted its old ones. Run `phalanx backup`. Then destroy \
      all earlier backups and any old keystores in a validator client or remote signer. Ask operators who have left to run `phalanx \
      keys drop-former`.";
@@ -55,7 +56,7 @@ pub(super) struct Texts {
     waiting: Option<Waiting>,
     /// The log messages from the previous lifecycle step, kept so that they are not logged again.
     previous_messages: BTreeSet<String>,
-    /// The log messages from the current lifecycle step.
+    /// The messages logged or repeated in the current run of `Lifecycle::step`. In the next run they become `previous_messages`.
     current_messages: BTreeSet<String>,
     remind_at: Option<Instant>,
     started: Instant,
@@ -89,10 +90,10 @@ impl Texts {
         self.show_brake_failure(snapshot, jobs);
     }
 
-    /// Logs an error if the brake's file cannot be written or read. The *brake* halts signing after a slashing, and its file lists the
-    /// slashed validators.
+    /// Logs an error if the file that lists the slashed validators cannot be written or read. The file belongs to the *brake*, which halts
+    /// signing after a slashing.
     ///
-    /// The node retries. The failure neither halts nor resumes signing.
+    /// The node retries. The failure does not change whether the node is signing.
     fn show_brake_failure(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let failed_write = jobs.failures().find(|(action, _)| matches!(action, Action::StoreBrake(_)));
         let write_error = failed_write.map(|(_, why)| why);
@@ -106,7 +107,8 @@ impl Texts {
         }
     }
 
-    /// Records that `text` applies in this step. Returns true if it is new and should be logged.
+    /// Adds `text` to the messages of the current lifecycle step. Returns true if `text` should be logged, because neither this step nor
+    /// the previous one has reported it yet.
     fn note_and_check_if_new(&mut self, text: &str) -> bool {
         let is_first_in_step = self.current_messages.insert(text.to_owned());
         is_first_in_step && !self.previous_messages.contains(text)
@@ -238,7 +240,8 @@ impl Texts {
         }
     }
 
-    /// Shows whether the operator should make a new backup. Also logs a warning after the old key shares are deleted.
+    /// Updates the status with whether the operator should make a new backup. Logs a warning that a backup is needed in that case, and also
+    /// after the old key shares are deleted.
     fn show_backups(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let recovery = Arc::clone(&self.recovery);
         let disk = &snapshot.disk;
@@ -284,7 +287,8 @@ impl Texts {
         context.status.update(|state| state.old_shares = text);
     }
 
-    /// Shows how far a restored node has caught up, and whether the peers store this node's latest share bundle.
+    /// Updates the status with a restored node's progress in recovering its newer key shares. Also shows whether the peers store an
+    /// encrypted copy of this node's latest key shares.
     fn show_recovery(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let protocol = &self.recovery;
         let disk = &snapshot.disk;

@@ -59,14 +59,16 @@ impl CatchUp {
         self.context.proofs.watch().borrow().replacement().is_some()
     }
 
-    /// Returns true if the share bundle with this `label` is for a newer lock that this node may switch to.
+    /// Returns true if the encrypted key shares that `label` describes belong to a later cluster lock than this node's, and the node may
+    /// switch to that lock.
     fn is_newer(&self, label: &Label) -> bool {
         // If the peers have proven a last epoch for our shares, the bundle's shares must start after it.
         let proven_last_epoch = self.context.proofs.watch().borrow().last_epoch();
         label.generation.replaces(&self.generation, proven_last_epoch)
     }
 
-    /// Reads the recovery secret, and calls `work` with everything needed to decrypt a share bundle.
+    /// Reads the secret key from the restored backup, and calls `work` with everything needed to decrypt a copy of this node's newer key
+    /// shares.
     fn with_secret<T>(&self, work: impl FnOnce(&Recovering<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
         let context = &self.context;
         let secret = RecoverySecret::read(&self.path(names::RECOVERY_SECRET))?;
@@ -81,8 +83,8 @@ impl CatchUp {
         })
     }
 
-    /// Adopts the share bundle that the operator supplied with `restore --parcel`. Does nothing unless the bundle is newer than the node's
-    /// cluster lock.
+    /// Adopts the encrypted key shares that the operator supplied with `restore --parcel`. Does nothing unless they belong to a later
+    /// cluster lock than the node's current one.
     pub(super) fn adopt_supplied_bundle(&self) {
         let Ok(bundle) = store::share_bundles::read(&self.path(names::SUPPLIED_SHARE_BUNDLE)) else { return };
         if !self.is_newer(&bundle.label()) {
@@ -131,7 +133,7 @@ impl CatchUp {
         })
     }
 
-    /// Checks that this node's recovery secret decrypts the share bundle.
+    /// Checks that the secret key from this node's restored backup decrypts `bundle`, an encrypted copy of its key shares.
     fn check_decrypts(&self, bundle: &ShareBundle) -> Result<(), Failure> {
         self.with_secret(|opener| {
             opener.decrypt(bundle)?;

@@ -12,17 +12,19 @@ pub(super) const SUBPROTOCOL: &str = "line/1";
 
 pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 2 << 20, response_bytes: 2 << 20 };
 
-/// A cluster lock is downloaded in parts of this size, so that each response arrives in time even over a slow uplink.
+/// The chunk size in which a restored node downloads a newer cluster lock from a peer. It is small enough that each response arrives in
+/// time even over a slow uplink.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
-    /// Requests the receiver's `RecoveryState`, including any proofs that these cluster locks were replaced.
+    /// Asks whether the cluster locks with these hashes were replaced. The response is a `RecoveryState`, which holds any proofs of that
+    /// and lists the encrypted key shares that the receiver stores for the sender.
     #[serde(rename = "news")]
     State(Vec<Root>),
-    /// Carries proofs that cluster locks were replaced. It covers locks that the receiver still believes to be current, and so listed in
-    /// `RecoveryState::unsettled`. The response is empty.
+    /// Delivers proofs that cluster locks were replaced. The receiver has listed these locks in `RecoveryState::unsettled`, because it
+    /// believes that they are still current. The response is empty.
     #[serde(rename = "ends")]
     Proofs(Evidence),
     /// Requests that the receiver store the sender's share bundle. The response is empty.
@@ -31,24 +33,26 @@ pub(super) enum Request {
     /// cluster lock that the shares belong to.
     #[serde(rename = "parcel")]
     ShareBundle(Root),
-    /// Requests up to [`PART_BYTES`] of a lock file. A node responds only if it stores the requester's share bundle for that lock.
+    /// Requests up to [`PART_BYTES`] of a lock file. A node responds only if it stores an encrypted copy of the requester's key shares for
+    /// that lock.
     Lock { hash: Root, offset: u64 },
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct RecoveryState {
-    /// The responding node's proofs that the requested locks were replaced.
+    /// The responding node's proofs that the cluster has moved on to a newer lock, for the lock hashes in `Request::State`.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// The sender's locks that have not been replaced, as far as it knows. If the receiver has proof that one of them was, it sends that
-    /// proof back. Always empty in release 0.4.0.
+    /// The hashes of the responding node's cluster locks that it believes are still current. If the requester can prove that one of these
+    /// locks was replaced, it sends the proof. Always empty in release 0.4.0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The unencrypted headers of the share bundles (encrypted copies of key shares) that the responding node stores for the requester.
     #[serde(rename = "parcels")]
     pub(super) share_bundles: Vec<Label>,
-    /// The locks for which the responding node accepts share bundles: its current lock and its next one.
+    /// The hashes of the cluster locks for which the responding node will store encrypted key shares: its current lock, and the one that is
+    /// about to replace it.
     pub(super) locks: Vec<Root>,
 }
 

@@ -43,8 +43,8 @@ pub(crate) struct ShareBundles {
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
     /// For each peer, the headers of this node's share bundles (encrypted copies of its key shares) that the peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
-    /// True if a peer stores this node's share bundle. A restored node has lost its own copy, so only this flag shows that the bundle
-    /// exists.
+    /// True if a peer stores an encrypted copy of this node's key shares. A restored node has lost its own copy, so only this flag shows
+    /// that one exists.
     peer_has_our_bundle: AtomicBool,
 }
 
@@ -66,7 +66,7 @@ impl ShareBundles {
         self.store.lock().all()
     }
 
-    /// Returns true if a peer is known to store this node's share bundle.
+    /// Returns true if a peer is known to store an encrypted copy of this node's key shares.
     pub(crate) fn peer_has_our_bundle(&self) -> bool {
         self.peer_has_our_bundle.load(Ordering::Relaxed)
     }
@@ -75,8 +75,8 @@ impl ShareBundles {
         self.store.lock().labels(node).into_iter().find(|label| label.generation.lock == lock)
     }
 
-    /// Builds the `RecoveryState` to send to `node`. It lists which of that node's share bundles we store, and the cluster locks for which
-    /// we accept bundles.
+    /// Builds the `RecoveryState` to send to `node`. It lists the encrypted copies of key shares that we store for `node`. It also lists
+    /// our current and next cluster locks, the only ones for which we accept such copies.
     pub(super) fn recovery_state(&self, node: &NodePublicKey) -> RecoveryState {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
         RecoveryState { share_bundles: self.store.lock().labels(node), locks, ..RecoveryState::default() }
@@ -139,8 +139,8 @@ impl ShareBundles {
     /// Checks whether the peer stores one of our share bundles (encrypted copies of our key shares), and downloads the bundle to verify its
     /// signature. Does nothing if we already know of one.
     ///
-    /// The node needs to know of any existing bundle in order to replace it, because the recovery key in a discarded backup may still
-    /// decrypt it. A restored node has lost its own copy of the bundle, so it can only find out from a peer.
+    /// A backup that the operator has discarded may still be able to decrypt an existing bundle, so the node must find and replace that
+    /// bundle. A restored node has lost its own copy, and can only learn of it from a peer.
     pub(super) async fn detect_own_bundle(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let knows_of_own_bundle =
             self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -156,8 +156,10 @@ impl ShareBundles {
         }
     }
 
-    /// Sends this node's share bundles to a peer, and records which of them the peer stores. `peer_state` is the peer's latest response,
-    /// which lists the locks that it accepts bundles for and the bundles that it already has.
+    /// Sends encrypted copies of this node's key shares to a peer, and records which copies the peer stores. There is one copy per cluster
+    /// lock.
+    ///
+    /// `peer_state` is the peer's latest response. It shows which locks the peer accepts copies for, and which copies it already has.
     pub(super) async fn send_bundles(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let accepted_locks =
             self.locks.summaries().into_iter().filter(|lock| peer_state.locks.contains(&lock.hash));
@@ -194,8 +196,8 @@ impl ShareBundles {
     /// Encrypts this node's key shares into a share bundle and stores it. This can be slow.
     ///
     /// `hash` identifies the cluster lock that the shares belong to: the current lock or the next one. `recipients` are the recovery keys
-    /// of this node's backups. A node restored from one of those backups can decrypt the bundle. Backups that already contain these shares
-    /// are normally left out.
+    /// of this node's backups, so a node restored from one of those backups can decrypt the bundle. `recipients` normally omits the backups
+    /// that already contain these shares.
     pub(crate) fn seal(
         &self,
         hash: Root,

@@ -19,24 +19,25 @@ use super::messages::{LIMITS, Recipient, SUBPROTOCOL};
 use super::{INITIAL_BACKOFF, MAX_BACKOFF, RecoveryProtocol};
 use crate::changes::context::Context;
 
-/// The maximum backoff between attempts to reach a disconnected peer, which is usually just offline. A node restored from a backup retries
-/// sooner, because it might need a share bundle from the peer.
+/// The maximum backoff between attempts to reach a disconnected peer, which is usually just offline. A node restored from a backup uses a
+/// shorter limit, because it might need to fetch its newer key shares from the peer.
 const MAX_VISIT_BACKOFF: Duration = Duration::from_secs(300);
 
-/// The shorter limit that a restored node uses in place of [`MAX_VISIT_BACKOFF`].
+/// The maximum backoff between attempts to reach a disconnected peer, for a node restored from a backup. It is shorter than the usual
+/// [`MAX_VISIT_BACKOFF`].
 const MAX_VISIT_BACKOFF_IF_RESTORED: Duration = MAX_BACKOFF;
 
-/// The timeout for connecting to a node during a visit (a short-lived connection under a second identity).
+/// The dial timeout for a visit: a short-lived connection to a node that may run a different cluster lock.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 const PROOF_EXCHANGE_HOST_FAILED: &str = "Failed to exchange cluster lock updates with offline nodes";
 
 impl RecoveryProtocol {
-    /// Keeps visiting the disconnected peers. A *visit* is a short-lived extra connection. The nodes use it to exchange encrypted copies of
-    /// their key shares, and proofs that a cluster lock was replaced.
+    /// Keeps making short-lived connections (*visits*) to the disconnected peers, which may be online but run a different cluster lock. The
+    /// nodes exchange encrypted copies of their key shares, and proofs that a lock was replaced.
     ///
-    /// The backoff doubles after each round of visits, up to a limit. It is reset when all peers are connected, or when a peer announces
-    /// that it uses a different set of key shares than this node.
+    /// The delay between rounds of visits doubles, up to a limit. It is reset when all peers are connected, or when a peer announces that
+    /// it uses a different set of key shares than this node.
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
         // A restored node may need newer key shares from a peer, so it retries sooner than other nodes.
@@ -63,8 +64,10 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Notifies each removed node that its key shares were replaced. A removed node might be unable to dial us, or be offline for a long
-    /// time, so we keep dialling until it has received the proof or its removal is a month old. Never returns.
+    /// Sends each node that was removed from the cluster the proof that its key shares were replaced. Never returns.
+    ///
+    /// A removed node might be unable to dial us, or be offline for a long time. So we keep dialling until it has received the proof or its
+    /// removal is a month old.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
         let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_VISIT_BACKOFF);
@@ -78,8 +81,10 @@ impl RecoveryProtocol {
         }
     }
 
-    /// Opens a temporary connection to each disconnected peer, and runs a round of the recovery protocol with each reachable one. The
-    /// connections use this node's second identity key, which is meant for reaching nodes that may run a different cluster lock.
+    /// Connects briefly to each disconnected peer, to exchange encrypted copies of key shares and proofs that a cluster lock was replaced.
+    ///
+    /// A peer that runs a different lock might reject this node's usual identity key, so these connections use the key from
+    /// `NodeKey::visitor`.
     async fn visit_peers(&self, absent: &[PeerIndex]) {
         let mut visited = Vec::new();
         for peer in self.context.peers.iter().filter(|peer| absent.contains(&peer.index)) {
@@ -97,8 +102,10 @@ impl RecoveryProtocol {
         host.shutdown().await;
     }
 
-    /// Connects briefly to the nodes of removed operators, and sends each one any proofs of a cluster lock's replacement that it is
-    /// missing. Returns the nodes that need not be contacted again, because they responded and already had all our proofs.
+    /// Connects briefly to the nodes of removed operators, and sends them proofs that their cluster locks were replaced. Each node gets
+    /// only the proofs that it is missing.
+    ///
+    /// Returns the nodes that need not be contacted again, because they responded and already had all our proofs.
     async fn visit_removed(&self, nodes: BTreeSet<NodePublicKey>) -> Vec<NodePublicKey> {
         let learned = block_in_place(|| LearnedAddresses::read(&self.context.config.data));
         // Removed nodes have no position in the cluster, but the temporary network host for this visit needs an index for each node. That
@@ -125,9 +132,10 @@ impl RecoveryProtocol {
         informed.into_iter().flatten().collect()
     }
 
-    /// Starts a temporary network host that dials the `visited` nodes, to exchange proofs that a cluster lock was replaced by a newer one.
-    /// The host uses this node's second identity key, which is meant for reaching nodes that may run a different lock. Logs a warning and
-    /// returns `None` if the host cannot start.
+    /// Starts a temporary network host that dials the `visited` nodes, to exchange proofs that a cluster lock was replaced. Logs a warning
+    /// and returns `None` if the host cannot start.
+    ///
+    /// A node that runs a different lock might reject this node's usual identity key, so the host uses the key from `NodeKey::visitor`.
     async fn start_visit(&self, visited: Vec<PeerConfig>) -> Option<Host> {
         let context = &self.context;
         let key = context.key.visitor();

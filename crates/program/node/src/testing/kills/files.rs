@@ -1,5 +1,5 @@
-//! The write and read functions for each file in the kill test. A write embeds a sequence number in the file's content, and a read recovers
-//! the latest one.
+//! The write and read functions for the test that kills a process while it writes each of the node's files. A write embeds a sequence
+//! number in the file's content, and a read recovers the latest one.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
@@ -79,7 +79,8 @@ fn small(number: impl TryInto<u8>) -> u8 {
     number.try_into().ok().expect("the number of a change")
 }
 
-/// Returns the highest `n` for which `numbers` contains all of `1..=n`. Used for files in which each change adds one numbered item.
+/// Returns the highest `n` for which `numbers` contains all of `1..=n`. For a file to which each test write adds one numbered item, this is
+/// the latest write with no gap before it.
 fn without_gap(numbers: impl IntoIterator<Item = u64>) -> u8 {
     let numbers: Vec<u64> = numbers.into_iter().collect();
     small((1..).take_while(|number| numbers.contains(number)).count())
@@ -167,7 +168,8 @@ pub(super) fn read_builders(scene: &Scene) -> u8 {
     small(store::builders::read(&scene.data).timestamp)
 }
 
-/// Returns a writer for the exit record. Each change adds a validator whose public key bytes are the change's number.
+/// Returns a test writer for the file that records who holds exit signatures. Write number `n` adds a validator whose public key bytes are
+/// all `n`.
 pub(super) fn open_exit_record(scene: &Scene) -> Change<'_> {
     Box::new(|number| {
         let key = GroupKey(eth::PublicKeyBytes([number; 48]));
@@ -185,8 +187,8 @@ fn pool(scene: &Scene) -> StoredPool {
     StoredPool::open(&scene.data, Arc::new(lock().clone()), node_key().clone(), unix_now()).expect("it opens")
 }
 
-/// Opens the pool of suggested cluster changes. Each change stores a peer's suggestion of a builder list, with the change's number as the
-/// list's timestamp.
+/// Returns a test writer for the stored suggestions of cluster changes. Write number `n` stores a peer's suggestion of a builder list with
+/// timestamp `n`.
 pub(super) fn open_pool(scene: &Scene) -> Change<'_> {
     let mut stored = pool(scene);
     Box::new(move |number| {
@@ -219,7 +221,7 @@ pub(super) fn read_proofs(scene: &Scene) -> u8 {
     without_gap(proofs.void_changes().iter().map(|id| id.0.0[0].into()))
 }
 
-/// Opens the share bundle store. Each change replaces the stored bundle with one whose content is the change's number.
+/// Returns a test writer for the store of encrypted key shares. Write number `n` replaces the stored bundle with one whose content is `n`.
 pub(super) fn open_bundles(scene: &Scene) -> Change<'_> {
     let mut store = ShareBundleStore::open(&scene.data);
     Box::new(move |number| {
@@ -329,7 +331,7 @@ fn codec() -> Codec {
     Codec::new(CLUSTER.nodes.iter().map(|node| node.key.public_key()).collect(), Arc::new(spec()))
 }
 
-/// Opens the selection proof store. Each change stores a proof whose validator index is the change's number.
+/// Returns a test writer for the selection proof store. Write number `n` stores a proof with validator index `n`.
 pub(super) fn open_selections(scene: &Scene) -> Change<'_> {
     let codec = codec();
     let (store, _) = SelectionStore::open(&scene.data, &codec, Epoch(0));

@@ -93,8 +93,8 @@ enum Admission {
 enum Next {
     /// All operators have confirmed, so the ceremony starts.
     Ceremony,
-    /// Setup was aborted, but these operators are already waiting in the ceremony. Notifying them needs a ceremony host, which listens on
-    /// the same port as the host for join requests.
+    /// Notify these operators, who are already waiting in the key ceremony, that setup was aborted. That takes the ceremony's network host,
+    /// which cannot start until the server for join requests has freed the port.
     CallOff(BTreeSet<PeerIndex>),
 }
 
@@ -120,12 +120,12 @@ struct Gathering<'a> {
     called_off: BTreeSet<PeerIndex>,
     /// The deadline for all operators to confirm. Set once all have joined.
     confirmed_by: Option<Instant>,
-    /// Set if this operator cannot be prompted to confirm. Holds the error to return, and a deadline. The error is returned once the other
-    /// operators have received the full node list, or at the deadline.
+    /// Set if the prompt for confirming the cluster definition cannot be shown to this operator. Holds the resulting error and a deadline.
+    /// Setup fails with that error once the other operators have received the full node list, or at the deadline.
     undecided: Option<(Error, Instant)>,
     /// When the node stops trying to notify the others that setup was aborted.
     farewell_ends: Option<Instant>,
-    /// When to show connectivity advice to this operator, and its text. Cleared if a node gets through first.
+    /// When to show connectivity advice to this operator, and its text. Cleared if a join request arrives before then.
     advice: Option<(Instant, String)>,
 }
 
@@ -272,8 +272,8 @@ impl Gathering<'_> {
         Ok(None)
     }
 
-    /// Winds down an aborted setup, and returns the final error as soon as all operators know. `began` is when this node started serving
-    /// join requests.
+    /// Winds down an aborted setup, and returns the final error as soon as all operators have been notified of the abort. `began` is when
+    /// this node started serving join requests.
     fn take_leave(
         &mut self,
         operator: &mut dyn Operator,

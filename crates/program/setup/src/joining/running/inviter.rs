@@ -47,13 +47,13 @@ pub struct Inviter {
     pub overrides_file: PathBuf,
     /// How others reach the node.
     pub connection: Connection,
-    /// The running node's P2P connections, which carry the subprotocols.
+    /// The running node's P2P connections. Invitations are served over side channels on these connections.
     pub carrier: Carrier,
 }
 
 impl Inviter {
-    /// Serves each invitation that the operator creates, and relays joining operators that peers have invited. Runs until the task is
-    /// aborted.
+    /// Handles the join requests for each invitation that this operator creates. Also acts as a P2P relay for joining nodes that a peer has
+    /// invited. Runs until the task is aborted.
     pub async fn serve(self) -> Infallible {
         let mut last = None;
         loop {
@@ -91,7 +91,8 @@ impl Inviter {
         }
     }
 
-    /// Serves the current invitation. Returns when it has ended or has been replaced.
+    /// Lets the holder of the current invitation connect, and responds to its requests. Returns when the invitation has ended or has been
+    /// replaced.
     async fn serve_one(&self, stored: &mut StoredPool, rendezvous: &Rendezvous) -> Result<(), Error> {
         let Some(found) = block_in_place(|| PendingInvitation::load(stored))? else { return Ok(()) };
         let guest = found.key(&self.key.public_key()).public_key();
@@ -188,8 +189,8 @@ impl Inviter {
         Ok(())
     }
 
-    /// Completes a new invitation with this node's addresses and relays, or deletes the stored invitation if it has ended. Returns the
-    /// invitation if the node can accept join requests for it.
+    /// Updates the stored invitation, and returns it if the node can accept join requests for it. A new invitation gets this node's
+    /// addresses and relays. An invitation that has ended is deleted.
     fn complete(
         &self,
         stored: &mut StoredPool,
@@ -250,8 +251,10 @@ fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
         || pending.suggestion.and_then(|id| stored.pool.entry(id)).is_some_and(is_alive)
 }
 
-/// Suggests adding the first node that uses the invitation, and rejects all others. Returns `None` if the suggestion pool is locked, or the
-/// invitation is gone.
+/// Handles a join request. For the first node that uses the invitation, suggests to the operators a cluster change that adds this node. Any
+/// other node is rejected.
+///
+/// Returns `None` if another writer has locked the stored suggestions, or if the invitation is gone.
 fn admit(
     stored: &mut StoredPool,
     served: &PendingInvitation,

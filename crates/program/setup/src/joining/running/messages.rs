@@ -12,7 +12,8 @@ use crate::joining::message::Member;
 pub(super) const INVITER: PeerIndex = PeerIndex(0);
 pub(super) const GUEST: PeerIndex = PeerIndex(1);
 
-/// Maximum document bytes per response. Together with the request rate, this bounds how much of a node's uplink a guest can use.
+/// The maximum chunk size when a joining node downloads a `Document`, such as the cluster lock. Together with the request rate, this bounds
+/// how much of the inviting node's uplink the download can use.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
 pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 1 << 20 };
@@ -29,8 +30,8 @@ pub(super) enum Document {
     Lock,
     /// The signed registrations that have replaced those of the lock.
     Fees,
-    /// The record of who has received exit signatures. Release 0.4.0 does not respond to this request, so it is only sent after a
-    /// [`JoinResponse`] says that the record exists.
+    /// The record of who may hold signatures for the validators' voluntary exits. Release 0.4.0 does not respond to this request, so it is
+    /// only sent after a [`JoinResponse`] says that the record exists.
     ExitRecord,
 }
 
@@ -39,14 +40,16 @@ pub(super) enum Document {
 pub(super) enum Request {
     /// Requests the bytes of `document` from offset `from`. The last part is shorter than [`PART_BYTES`].
     Part { document: Document, from: usize },
-    /// Requests to join, and gets a [`JoinResponse`]. The first node record that arrives consumes the invitation.
+    /// A request to join the cluster. The response is a [`JoinResponse`]. The invitation is single-use: it admits only the first node whose
+    /// ENR arrives.
     Join { member: Member, declines: bool },
 }
 
 /// The current state of the suggestion to add the joining operator.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct JoinResponse {
-    /// The suggestion, followed by all signed messages about it.
+    /// The signed message that suggests adding the joining operator, followed by all signed messages about that suggestion, such as
+    /// approvals.
     #[serde(rename = "statements")]
     pub(super) messages: Vec<SignedMessage>,
     /// The peers' addresses, as (operator index, address) pairs.

@@ -64,7 +64,7 @@ pub struct Admission {
     pool: SuggestionPool,
 }
 
-/// The connection to the inviting node, and the last status message that was shown to the operator.
+/// A joining node's connection to the node that invited it. Also remembers the last status message that was shown to the operator.
 struct Call {
     host: Host,
     places: String,
@@ -271,7 +271,7 @@ impl Admission {
         Ok(all)
     }
 
-    /// Returns the record of who has received exit signatures, as reported by the inviting node.
+    /// Returns the record of who may hold signatures for the validators' voluntary exits, as reported by the inviting node.
     ///
     /// # Errors
     /// The record's file is corrupt.
@@ -284,7 +284,7 @@ impl Admission {
         self.newcomer.saved.is_accepted
     }
 
-    /// Returns the suggestion to add this node, once the inviting node has created it.
+    /// Returns the suggested cluster change that would add this node, once the inviting node has created it.
     pub fn suggestion(&self) -> Option<&Entry> {
         self.pool.entries().first().copied()
     }
@@ -315,7 +315,8 @@ impl Admission {
         self.newcomer.end(why)
     }
 
-    /// Uses the invitation, and polls the suggestion until `is_reached` accepts its state. The future can be cancelled at any time.
+    /// Asks to join the cluster, which makes the inviting node suggest a cluster change that adds this node. Polls the state of that
+    /// suggestion until `is_reached` returns true. The future can be cancelled at any time.
     ///
     /// # Errors
     /// The suggestion has ended, the inviting node rejects this node or contradicts itself, or the directory cannot be written.
@@ -363,7 +364,8 @@ impl Admission {
         }
     }
 
-    /// Returns the addresses of the other operators in the new lock, and the relays. A joining operator does not change anyone's index.
+    /// Returns the addresses of the other operators in the new lock, and the relays. The peer indices from the current lock stay valid,
+    /// because a joining operator does not shift them.
     pub fn peers(&self, connection: &Connection) -> (Vec<PeerAddress>, Vec<RelaySource>) {
         let Newcomer { invitation, saved, .. } = &self.newcomer;
         let inviter = self.inviter().0;
@@ -435,7 +437,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Stops warning that the inviting node is unresponsive. The ceremony itself shows who is missing.
+    /// Stops warning that the inviting node is unresponsive. The warning is redundant during the key ceremony, which reports missing
+    /// operators itself.
     pub fn fall_silent(&mut self) {
         self.call.report = |_| {};
     }

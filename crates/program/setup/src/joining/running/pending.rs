@@ -16,7 +16,8 @@ use crate::Error;
 use crate::joining::invitation::{self, OF_RUNNING_CLUSTER, Secret};
 use crate::joining::saved;
 
-/// A node's stored invitation to join its running cluster. A writer must hold the claim (lock) on the suggestion pool.
+/// An invitation that this node has issued for a new operator to join the running cluster, as stored on disk. Lock the directory with
+/// `StoredPool::claim` before writing it.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct PendingInvitation {
     #[serde(with = "const_hex::serde")]
@@ -34,7 +35,7 @@ pub struct PendingInvitation {
     /// The reason why the node cannot serve the invitation, if any.
     #[serde(rename = "obstacle")]
     pub blocker: Option<String>,
-    /// The suggestion that the node created for the operator who used the invitation.
+    /// The ID of the suggested cluster change that adds the joining operator. Set once the invitation has been used.
     pub suggestion: Option<Id>,
 }
 
@@ -56,7 +57,7 @@ impl PendingInvitation {
         }
     }
 
-    /// Loads the invitation that is stored with this suggestion pool, whatever its state.
+    /// Loads the invitation from the directory of `stored`, even if it is used or expired.
     ///
     /// # Errors
     /// The invitation file is corrupt.
@@ -64,8 +65,7 @@ impl PendingInvitation {
         saved::load(&path(stored))
     }
 
-    /// Returns the invitation that is stored with this suggestion pool, if it is unused and unexpired. A corrupt file counts as no
-    /// invitation.
+    /// Returns the invitation in the directory of `stored`, if it is unused and unexpired. A corrupt file counts as no invitation.
     pub fn unused(stored: &StoredPool) -> Option<PendingInvitation> {
         PendingInvitation::load(stored).ok().flatten().filter(PendingInvitation::is_unused)
     }
@@ -83,7 +83,7 @@ impl PendingInvitation {
         saved::save(&path(stored), self).map(|()| directory::give_to_owner_of_parent(&path(stored)))
     }
 
-    /// Deletes the invitation that is stored with this suggestion pool.
+    /// Deletes the invitation file from the directory of `stored`.
     ///
     /// # Errors
     /// The file cannot be deleted.

@@ -1,7 +1,7 @@
 //! Lets reachable peers relay a joining node, the *guest*, to the node that invited it (docs/protocol/joining.md).
 //!
-//! The inviting node lists these peers as relays in the invitation, and requests in a subprotocol that they admit the invitation's key. It
-//! repeats the request periodically, so the peers store nothing, and a restart on either side loses nothing.
+//! The inviting node lists these peers as relays in the invitation. It then asks them, over a side channel, to accept connections from the
+//! invitation's key. It repeats the request periodically, so the peers store nothing, and a restart on either side loses nothing.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -29,15 +29,15 @@ const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The minimum time before a peer may replace its guest, the joining node that this node relays for it. The previous guest stays admitted
-/// for a moment, and only a few guests can be admitted at once.
+/// The minimum interval at which a peer may ask this node to relay for a different joining node. The previous joining node stays admitted
+/// for a moment, and only a few can be admitted at once.
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 
 /// Maximum number of peers that an invitation lists as relays. Each makes the invitation longer.
 const MAX_RENDEZVOUS_POINTS: usize = 2;
 
-/// Returns the configuration for a host that listens on no port of its own. It runs as the side channel (subprotocol) `name` over the
-/// running node's connections.
+/// Returns the configuration for a network host that opens no port of its own. Its traffic goes over the running node's connections, in a
+/// side channel called `name`.
 pub(super) fn in_subprotocol(
     carrier: &Carrier,
     key: &NodeKey,
@@ -59,8 +59,10 @@ pub(super) fn in_subprotocol(
     }
 }
 
-/// Lets a joining node (a guest) reach the node that invited it, with a cluster peer as the relay. This node admits the guests that its
-/// peers have invited, and requests that peers admit the guest that it has invited.
+/// Lets a joining node reach the node that invited it, with a cluster peer as the relay.
+///
+/// This node plays both roles. It relays for joining nodes that a peer has invited. When it has issued an invitation itself, it asks its
+/// peers to relay.
 pub(super) struct Rendezvous {
     host: Host,
     carrier: Carrier,
@@ -68,7 +70,8 @@ pub(super) struct Rendezvous {
     operators: Vec<(PeerIndex, NodePublicKey)>,
 }
 
-/// A joining node that one of this node's peers has invited. It may connect to this node for as long as the `_subprotocol` host exists.
+/// A joining node that one of this node's peers has invited. It may connect to this node until this value is dropped, which closes the side
+/// channel in `_subprotocol`.
 struct Guest {
     key: NodePublicKey,
     _subprotocol: Host,
@@ -157,7 +160,8 @@ impl Rendezvous {
             .collect()
     }
 
-    /// Keeps renewing the guest's admission with each of `relays` that is a cluster peer.
+    /// Keeps asking cluster peers to accept connections from `guest`, the joining node, because their permission expires. Only the peers
+    /// that are listed in `relays` are asked.
     pub(super) async fn hold_open(&self, guest: &NodePublicKey, relays: &[RelaySource]) -> Infallible {
         loop {
             let named =
@@ -167,8 +171,8 @@ impl Rendezvous {
         }
     }
 
-    /// Requests that `peer` admit the guest, and returns true if it does. Earlier releases and Charon do not have the subprotocol, which
-    /// counts as a rejection.
+    /// Asks `peer` to accept connections from `guest`, a joining node, and returns true if it agrees. Returns false for earlier releases
+    /// and Charon, which do not support this request.
     async fn request(&self, peer: PeerIndex, guest: &NodePublicKey) -> bool {
         matches!(timeout(TIMEOUT, self.host.query(peer, &guest.to_bytes())).await, Ok(Ok(response)) if response == ADMITTED)
     }
