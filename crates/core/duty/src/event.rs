@@ -306,7 +306,7 @@ impl fmt::Display for DutyFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DutyFault::Consensus(why) => write!(f, "violated a consensus rule: {why:?}"),
-            DutyFault::TooManyValues => f.write_str("referenced more values than there are leaders"),
+            DutyFault::TooManyValues => f.write_str("referenced too many distinct values"),
             DutyFault::TooLargeValues => f.write_str("referenced oversized values"),
             DutyFault::ForeignValidator => f.write_str("signed for a validator that is not in this cluster"),
             DutyFault::ForeignShare => f.write_str("sent a signature from another node's key share"),
