@@ -74,7 +74,7 @@ impl Member {
         Some(cluster_files::load_key(&self.directory.join(names::PRIVATE_KEY)).ok()?.public_key())
     }
 
-    /// Returns true if the cluster is still in the port list but its directory is gone.
+    /// Returns true if the cluster's data directory does not exist. The cluster may still have ports assigned in `fleet-ports.json`.
     pub(crate) fn is_missing(&self) -> bool {
         matches!(self.directory.try_exists(), Ok(false))
     }

@@ -43,8 +43,8 @@ use crate::arguments::values::unquoted;
 use crate::arguments::{Arguments, help, without_secrets};
 use crate::errors::{explain, wrong_usage};
 
-/// The prefix of a config key that applies only if no other source sets the flag, not even the last start. Packages use it to supply their
-/// defaults.
+/// The prefix that makes a config key a default. Such a key applies only if no other source sets the flag, including the settings saved in
+/// `last-start.toml`. Packages use it to supply their defaults.
 const DEFAULT_PREFIX: &str = "default-";
 
 /// The `PHALANX_*` environment variables that are not settings. A restarting node sets `PHALANX_JUDGED_LOCK` for itself.

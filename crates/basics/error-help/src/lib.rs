@@ -58,7 +58,7 @@ impl Explanation {
         self
     }
 
-    /// Sets the subject of the failure.
+    /// Records what failed, such as a file or a listening port. Callers match on this to choose an exit code or to add more specific help.
     #[must_use]
     pub fn about(self, about: About) -> Explanation {
         Explanation { about: Box::new(about), ..self }

@@ -9,7 +9,8 @@ use crate::{
     ValidatorIndex,
 };
 
-/// Implements `root_in` for a container that Gloas hashes differently from Electra.
+/// Gives the container `$name` a `root_in(fork)` method, which returns its hash tree root under that fork's rules. This is for containers
+/// that Gloas hashes differently from Electra.
 macro_rules! root_in {
     ($name:ident) => {
         impl $name {

@@ -339,8 +339,8 @@ impl Proposal {
     /// Returns the proposal in the form that is published with the proposer's signature. From Gloas on, that is the block without its
     /// accompanying payload.
     ///
-    /// A block that a cluster node has blinded loses its "payload held" flag. The result is an ordinary blinded block, as a validator
-    /// client would return it.
+    /// A cluster node may blind its own block and keep the payload, which flags the proposal as "payload held". This method clears that
+    /// flag. The result is an ordinary blinded block, as a validator client would return it.
     pub fn without_payload(self) -> Proposal {
         if self.is_payload_held {
             return Proposal::from_ssz(self.preset(), self.fork(), true, &self.ssz)

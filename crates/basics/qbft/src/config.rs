@@ -75,9 +75,11 @@ impl Config {
         }
     }
 
-    /// Returns when `round` ends under the slow timer, which is used on slow networks. That timer groups rounds into periods, and times out
-    /// only at the end of each period. A period is one round longer than a multiple of the peer count, so each period starts with the next
-    /// leader.
+    /// Returns when `round` times out under the timer for slow networks. That timer groups rounds into periods, and all rounds of a period
+    /// share the normal deadline of its last round.
+    ///
+    /// The number of rounds in a period is `LEAST_SLOW_ROUNDS` rounded up to a multiple of the peer count, plus one. The extra round makes
+    /// each period start with the next leader.
     pub(crate) fn slow_deadline(&self, round: Round) -> Time {
         let period = LEAST_SLOW_ROUNDS.next_multiple_of(self.peers as u64) + 1;
         let last = round.number().checked_next_multiple_of(period).and_then(Round::new);

@@ -91,7 +91,8 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
-    /// Like `Rejected`, except that a proposal of this value does not extend the round's timer. Any other proposal does extend it.
+    /// The caller rejected the value with `Input::Dismiss`. A proposal normally doubles its round's timer, even if its value is `Rejected`.
+    /// A proposal of a dismissed value does not, so its leader costs no more time than a silent one.
     Dismissed,
 }
 

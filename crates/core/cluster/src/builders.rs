@@ -62,7 +62,7 @@ pub enum InvalidBuilder {
     /// The list is too long.
     #[error("a cluster can list at most {BUILDERS_MAX} builders")]
     TooMany,
-    /// Two entries have the same data, so they refer to the same builder.
+    /// Two entries have the same `data` field, which identifies a builder in the bid requests that proposers sign.
     #[error("the builder {0} is listed twice")]
     Repeated(String),
     /// The builder's address is not a plain HTTP or HTTPS URL.

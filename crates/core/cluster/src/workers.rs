@@ -19,8 +19,8 @@ impl Workers for Sequential {
     }
 }
 
-/// Maps chunks of at most `size` items in parallel and returns the results in order. `work` also gets the position of
-/// the chunk's first item.
+/// Calls `make` in parallel on chunks of at most `size` items, and returns the results in order. `make` gets the index of the chunk's first
+/// item, and the chunk.
 pub(crate) fn map_chunks<T: Sync, U: Send + Sync>(
     workers: &dyn Workers,
     items: &[T],

@@ -85,7 +85,7 @@ pub enum Fault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Miss {
-    /// The engine reported the reason with this code.
+    /// The duty engine reported why the duty was missed. Holds the code of that `Reason`.
     Reason(String),
     /// The duty got stuck at this step.
     Stalled(Stall),
@@ -179,8 +179,10 @@ impl Attempt {
 pub struct Attempts(Vec<Attempt>);
 
 impl Attempts {
-    /// Restores each component's latest results, as stored by an earlier run. Results after slot `last` are dropped. They come from a wrong
-    /// clock, and real results would be ignored as older.
+    /// Restores the attempts that an earlier run stored: whether each component, such as a beacon node or a signer, last succeeded or
+    /// failed at each kind of work.
+    ///
+    /// Attempts after slot `last` are dropped. They come from a wrong clock, and would cause real attempts to be ignored as older.
     pub fn restore(stored: Vec<Attempt>, last: Slot) -> Attempts {
         let mut attempts = Attempts::default();
         for attempt in stored.into_iter().take(MOST_ATTEMPTS) {

@@ -38,7 +38,7 @@ pub struct BlockSteps {
     pub signers: Vec<String>,
     /// The code of the engine's reason for counting the block as missed.
     pub reason: Option<String>,
-    /// Whether the block is lost, as far as this node has seen.
+    /// True if this node did not see the block published, or knows that it is missing from the chain.
     pub is_lost: bool,
 }
 

@@ -157,7 +157,8 @@ pub struct Facts {
     pub earning: Earning,
     /// The latest payment that a builder promised but failed to make, if the cluster still accepts that builder's promises.
     pub broken_trust: Option<BrokenTrust>,
-    /// The failed attempts that have not been resolved or dismissed, however old they are.
+    /// Each task that a component failed the last time it tried, such as a beacon node building a block or a signer signing one. A failure
+    /// stays here, however old, until it is resolved or the operator dismisses it.
     pub failures: Vec<Failure>,
 }
 
@@ -343,7 +344,7 @@ pub struct Tally {
     pub is_left_out: bool,
     /// True if some of the duty's signatures were not seen to be published, but peers may have published them without this node noticing.
     pub is_unknown: bool,
-    /// Whether enough nodes have signed.
+    /// True if this node has combined a threshold of partial signatures into at least one full signature for the duty.
     pub is_signed: bool,
     /// True if too few nodes were connected during the duty's slot.
     pub is_in_outage: bool,

@@ -38,7 +38,7 @@ const PLANNED_RESTART_SLOTS: u64 = 20;
 /// The maximum number of epochs until an attestation's reward appears in the node's reward history.
 const ACCOUNTING_EPOCHS: u64 = 4;
 
-/// How many slots after an attestation's slot the node needs to check the blocks that should include the attestation.
+/// The number of slots after an attestation's slot that the node is given to check whether the chain has included the attestation.
 const INCLUSION_SLOTS: u64 = 5;
 
 /// A node's observations, together with the time at which they are evaluated.

@@ -136,7 +136,7 @@ pub struct Steps {
 pub struct Build {
     /// When the block was first requested from this beacon node.
     pub requested_at: i64,
-    /// When the beacon node returned its first block.
+    /// When this beacon node first returned a block for the duty, in milliseconds from the start of the slot.
     pub built: Option<i64>,
     /// True if a failure does not count against the beacon node, because the request came too late or the beacon node was known to be
     /// unhealthy.
@@ -213,7 +213,7 @@ pub enum Stall {
 pub struct Inclusion {
     /// How many signatures the chain includes.
     pub included: usize,
-    /// The slot of the first block that includes any of the signatures.
+    /// The slot of the first block that includes any of the signed messages, such as attestations, that were published for the duty.
     pub included_in: Option<Slot>,
     /// How many signatures the chain should have included by now, but has not.
     pub left_out: usize,

@@ -72,12 +72,13 @@ const fn deployment(network: &'static str, fork_version: u32, withdrawal: &str, 
     }
 }
 
-/// The vaults on the chain with this genesis fork version.
+/// Returns the addresses of Lido's withdrawal vault and execution layer rewards vault on the chain with this genesis fork version. `None`
+/// if no Lido deployment is known there.
 pub fn vaults(chain: Version) -> Option<&'static Vaults> {
     DEPLOYMENTS.iter().find(|vaults| vaults.genesis_fork_version == chain)
 }
 
-/// The deployment, on any network, that has this address as one of its two vaults.
+/// Returns the Lido deployment, on any network, whose withdrawal vault or execution layer rewards vault has this address.
 pub fn deployment_of(address: Address) -> Option<&'static Vaults> {
     DEPLOYMENTS.iter().find(|vaults| [vaults.withdrawal, vaults.rewards].contains(&address))
 }

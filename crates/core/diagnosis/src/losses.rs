@@ -146,7 +146,8 @@ pub fn is_missed(tally: &Tally) -> bool {
     10 * tally.succeeded < 9 * tally.expected
 }
 
-/// Returns why a duty's signatures were lost, if known. The engine only reports a reason when the duty expires.
+/// Returns why a duty was missed, if known. This covers messages that were never signed or published, and those that were published but not
+/// included on chain. The engine only reports a reason when the duty expires.
 pub fn cause(tally: &Tally, kind: DutyKind) -> Option<String> {
     match tally.reason {
         _ if tally.is_in_outage => Some(TOO_FEW_NODES.to_owned()),

@@ -156,7 +156,8 @@ pub struct Observations {
     pub(crate) brake: Vec<ValidatorIndex>,
     /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
-    /// Each risk, with the time at which it expires.
+    /// The reported faults that no missed duty would reveal, such as a second node running with this node's key. Each maps to the time at
+    /// which it is no longer shown, which is `Time(i64::MAX)` for a fault that stays until it is reported as fixed.
     pub(crate) risks: BTreeMap<Risk, Time>,
     /// The risks and beacon node degradations that have passed a check since startup. This is the evidence needed to resolve their alerts,
     /// since a restarted node may simply not have noticed a problem yet.
@@ -171,7 +172,8 @@ pub struct Observations {
     pub unconfirming_peers: Option<Vec<(PeerIndex, PeerLock)>>,
     /// True if more than f peers show that this node's key shares have been replaced.
     pub are_shares_replaced: bool,
-    /// The last epoch in which this node's key shares sign, if new ones replace them.
+    /// The last epoch in which this node's current key shares may sign, because a cluster change replaces them or removes this operator.
+    /// `None` if the shares are not known to expire.
     pub last_epoch: Option<Epoch>,
     /// The state of the key shares.
     pub shares: SharesFacts,
@@ -202,7 +204,8 @@ pub struct Observations {
     pub exits: Exits,
     /// The progress and outcome of the duties in recent epochs.
     pub history: History,
-    /// The result of each component's latest attempt, including attempts from before the last restart.
+    /// Whether each component, such as a beacon node or a signer, last succeeded or failed at each kind of work, such as building a block.
+    /// Includes results from before the last restart.
     pub attempts: Attempts,
     /// The latest slot whose attestations were missed, or may have been.
     pub(crate) latest_missed_attestation: Option<eth::Slot>,

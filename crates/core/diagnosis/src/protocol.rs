@@ -1,4 +1,5 @@
-//! Describes the protocol that the cluster uses, and determines whether a consensus round has a leader under it.
+//! Describes which consensus protocol the cluster uses: Phalanx's fast protocol, or Charon's. Also identifies leaderless rounds: under the
+//! fast protocol, some duties have no leader in round 1.
 
 use duty::{ClusterProtocol, Duty};
 use qbft::{PeerIndex, Round};
@@ -13,7 +14,8 @@ pub fn title(protocol: &ClusterProtocol) -> &'static str {
     if is_fast(protocol) { "the fast protocol" } else { "Charon's protocol" }
 }
 
-/// Returns sentences that say which nodes keep the cluster on Charon's protocol or on full blocks, and how to fix that.
+/// Returns advice for the operator on nodes that slow down consensus, and how to fix them. These are nodes that support only Charon's
+/// protocol, and nodes that make leaders send full blocks because their validator client cannot sign blinded ones.
 pub fn fixes(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
     let names = |nodes: &[PeerIndex]| {
         (!nodes.is_empty()).then(|| nodes.iter().map(|node| name(*node)).collect::<Vec<_>>().join(", "))

@@ -42,7 +42,7 @@ pub enum Risk {
     RemoteSigner(usize),
     /// The node cannot write or read this file.
     Unstored(StoredFile),
-    /// The latest alert has not reached this receiver.
+    /// The latest attempt to deliver an alert failed. Holds the destination's index in the list of configured alert receivers.
     AlertUndelivered(usize),
 }
 

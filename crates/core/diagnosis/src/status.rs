@@ -166,7 +166,8 @@ pub struct Change {
     pub stage: ChangeStage,
     /// Whether the change is in progress and requires each node to restart.
     pub restarts_nodes: bool,
-    /// Whether the suggestion has reached a final state.
+    /// Whether the suggested cluster change is over: it was applied, withdrawn or declined, or it failed, expired or was superseded by
+    /// another change.
     pub is_closed: bool,
     /// Whether this node's operator still has to respond, with `phalanx approve` or `phalanx decline`.
     pub waits_for_me: bool,
@@ -178,7 +179,7 @@ pub struct Change {
     pub expires_s: u64,
 }
 
-/// What a suggestion waits for.
+/// What a cluster change that an operator has suggested is waiting for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeStage {

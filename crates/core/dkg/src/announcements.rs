@@ -32,7 +32,8 @@ pub(crate) struct Announcements {
     endorsed: BTreeMap<(PeerIndex, Topic), (Digest, [u8; SIGNATURE_LENGTH])>,
     /// The digests of the accepted announcements. They are kept because a peer resends its announcements when it reconnects.
     accepted: BTreeMap<(PeerIndex, Topic), Digest>,
-    /// Our announcements that are being encoded.
+    /// The messages that this node wants to broadcast, held while the caller serializes them. Collecting signatures cannot start until the
+    /// caller returns the bytes.
     drafts: BTreeMap<Topic, Announcement>,
     own: BTreeMap<Topic, OwnAnnouncement>,
 }

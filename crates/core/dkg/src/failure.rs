@@ -136,7 +136,7 @@ pub enum Cause {
         "the old key shares should have expired after epoch {last}, but signed up to epoch {signed}: start over"
     )]
     HandoverTooLate {
-        /// The agreed last epoch in which the old key shares may sign.
+        /// The epoch after which, as the operators agreed, the key shares being replaced must stop signing.
         last: Epoch,
         /// The latest epoch in which the old shares have signed.
         signed: Epoch,

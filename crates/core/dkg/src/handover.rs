@@ -20,7 +20,8 @@ use crate::{Announcement, Cause, Digest, Failure, Output, Plan};
 /// the new lock.
 pub const NOTICE_EPOCHS: u64 = 10;
 
-/// This node's progress in agreeing on the last epoch in which the old shares may sign.
+/// This node's progress in agreeing with the other operators on when the key shares being replaced expire. The old shares may sign through
+/// the agreed epoch, and the new shares only after it.
 #[derive(Debug, Default)]
 pub(crate) struct HandoverAgreement {
     /// Each old operator's report: its last signed epoch, and a hash that ties the report to this ceremony and to that operator.
@@ -32,7 +33,8 @@ pub(crate) struct HandoverAgreement {
 }
 
 impl HandoverAgreement {
-    /// If this node has old key shares that will expire, queries the ledger for the last epoch in which they signed.
+    /// Starts the handover by asking the slashing ledger for the latest epoch in which this node's old key shares may have signed so far.
+    /// The operators compute the shares' expiry from these epochs. Does nothing unless the ceremony replaces shares that this node holds.
     pub(crate) fn begin(&mut self, plan: &Plan, out: &mut Vec<Output>) {
         if plan.has_handover() && plan.is_dealer(plan.me()) {
             self.is_requested = true;

@@ -27,7 +27,7 @@ pub enum Input {
     Encoded(EncodedAnnouncement),
     /// A peer asks this node to sign (endorse) a message that the peer wants to broadcast.
     Endorse {
-        /// The peer that requests the endorsement.
+        /// The peer that wants to broadcast the message, and is asking for this node's signature of it.
         from: PeerIndex,
         /// The peer's announcement.
         announcement: EncodedAnnouncement,

@@ -49,7 +49,8 @@ pub enum Announcement {
     PedersenKeys(PedersenKeys),
     /// The last epoch in which the operator's old shares may have signed.
     SignedUpTo {
-        /// The last epoch in which the old shares may have signed.
+        /// The latest epoch in which the sender may have signed so far with the key shares being replaced. The operators compute the
+        /// shares' expiry epoch from these reports.
         epoch: Epoch,
         /// A hash that covers the sender's peer index and all operators' ephemeral keys. So nobody can replay this announcement in another
         /// operator's name, or in a later attempt.
@@ -106,7 +107,7 @@ pub struct EncodedAnnouncement {
 /// A ceremony broadcast message with the signatures of all operators, ordered by the operators' indices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndorsedAnnouncement {
-    /// The announcement that the operators signed.
+    /// The message being broadcast, such as an operator's commitments or public keys, with the digest that the operators signed.
     pub announcement: EncodedAnnouncement,
     /// Each operator's 65-byte signature of the digest.
     pub signatures: Vec<Vec<u8>>,

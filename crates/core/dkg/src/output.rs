@@ -24,9 +24,10 @@ pub enum Output {
     /// Serialize a message that this node wants to broadcast, and pass the bytes back to the ceremony as
     /// [`Input::Encoded`](crate::Input::Encoded).
     Encode(Announcement),
-    /// Request a peer's endorsement of this node's announcement.
+    /// Ask a peer to sign (endorse) a message that this node wants to broadcast. Peers accept a broadcast only if every operator has signed
+    /// it.
     RequestEndorsement {
-        /// The peer whose endorsement is requested.
+        /// The peer that is asked to sign this node's broadcast message.
         of: PeerIndex,
         /// The announcement to be endorsed.
         announcement: EncodedAnnouncement,

@@ -97,15 +97,17 @@ pub(crate) struct OwnView {
     pub(crate) compare_at: Option<Time>,
     /// Why this node rejected the local beacon node's latest value.
     pub(crate) refused: Option<Reason>,
-    /// For a payload attestation: the consensus round and time at which the beacon node's data first became final. This may happen several
-    /// rounds into the duty.
+    /// For a payload attestation: the consensus round and time at which the beacon node first returned data that can no longer change.
+    /// Until then, the payload or its blobs might still arrive, which may take several rounds. The strict validation period is counted from
+    /// this point.
     pub(crate) votes_since: Option<(Round, Time)>,
     /// When this node stopped waiting for its beacon node's first response with the data to sign. The request either succeeded, failed or
     /// became overdue.
     pub(crate) responded_at: Option<Time>,
     /// The time to which the block request was postponed, because this node's clock is fast.
     pub(crate) postponed_to: Option<Time>,
-    /// When the first request becomes overdue. Not set if the request is part of a fan-out to several beacon nodes.
+    /// When the first beacon node request for the duty's data becomes overdue, at which point peers are told not to wait for this node. Not
+    /// set for a block, or if the request is part of a fan-out to several beacon nodes.
     pub(crate) overdue_at: Option<Time>,
     /// Whether a request or a fan-out to several beacon nodes is in progress.
     pub(crate) fetching: bool,

@@ -47,8 +47,11 @@ pub struct Brake {
 }
 
 impl Brake {
-    /// Creates a released brake that engages on reports from f + 1 operators, so that at least one is honest. Two are required even if f is
-    /// zero, so that one faulty beacon node cannot stop the other nodes.
+    /// Creates a released brake for a cluster of `peers` nodes. It engages, which stops this node's duties, once f + 1 operators report the
+    /// same validator as slashed, so that at least one report is honest.
+    ///
+    /// Unless the cluster has only one node, two reports are required even if f is zero, so that one faulty beacon node cannot stop the
+    /// other nodes.
     pub fn new(peers: usize) -> Brake {
         Brake {
             record: BrakeRecord::default(),

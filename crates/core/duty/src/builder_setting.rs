@@ -13,7 +13,7 @@ use qbft::PeerIndex;
 pub enum BuilderStance {
     /// Set explicitly by the node's operator. Release 0.6.0 reports this variant even for a value that it adopted from its peers.
     Chosen(bool),
-    /// Adopted from the node's peers, because its operator has not set a value.
+    /// The operator has not set whether to accept builder blocks, so the node follows its peers. True if it accepts them.
     Followed(bool),
 }
 

@@ -102,8 +102,8 @@ pub(crate) struct Clocks {
     /// How far wall time is ahead of the node's clock, in nanoseconds.
     wall_ahead_ns: i64,
     gap: Gap,
-    /// For how many consecutive checks the gap between the node's clock and wall time has been classified as `gap`. Zero if the gap is
-    /// small.
+    /// For how many consecutive checks the difference between the node's clock and wall time has stayed in its current class, `Gap::Lag` or
+    /// `Gap::Wide`. Zero while it is `Gap::Small`.
     apart: u32,
     /// The slot of the beacon node's head.
     head: Option<Slot>,

@@ -50,7 +50,7 @@ pub enum EngineEvent {
     BeaconNodes(Arc<Overview>),
     /// The condition of one of this node's beacon nodes has changed.
     BeaconNode {
-        /// The beacon node.
+        /// The local beacon node whose condition has changed.
         source: BeaconNodeId,
         /// The beacon node's new condition.
         condition: Condition,
@@ -101,7 +101,7 @@ pub enum EngineEvent {
     BlockCopied {
         /// The proposer duty.
         duty: Duty,
-        /// The peer that gets the copy.
+        /// The peer that was sent the full signed block to publish.
         to: PeerIndex,
     },
     /// A leader's value was refused.
@@ -152,18 +152,18 @@ pub enum EngineEvent {
     },
     /// Partial signatures from one key share were stored.
     PartialsStored {
-        /// The duty.
+        /// The duty that the stored partial signatures are for.
         duty: Duty,
         /// The index of the key share that signed.
         share: ShareIndex,
-        /// The number of partial signatures.
+        /// How many new partial signatures from this key share were stored.
         count: usize,
     },
     /// The nodes' validator clients signed different head blocks in their sync committee messages.
     HeadsDiffered {
         /// The duty.
         duty: Duty,
-        /// The number of distinct heads.
+        /// How many different head blocks the nodes signed in their sync committee messages for the slot.
         heads: usize,
     },
     /// Group signatures were completed.
@@ -190,11 +190,12 @@ pub enum EngineEvent {
     ExitSigned(GroupKey, ShareIndex, Duty),
     /// The duty's deadline has passed, and the cluster has not agreed.
     Undecided(Duty),
-    /// The cluster agreed on the priorities that its nodes have in common.
+    /// The cluster reached consensus on which versions, protocols and block types its nodes support in common. Charon calls these ranked
+    /// lists *priorities*.
     PrioritiesAgreed {
         /// The duty.
         duty: Duty,
-        /// The common priorities.
+        /// The agreed ranking of the versions, protocols and block types that enough nodes support.
         common: Arc<CommonPriorities>,
     },
     /// Another client attested with some validators' full keys, so the doppelganger check starts over.
@@ -203,7 +204,7 @@ pub enum EngineEvent {
         epoch: Epoch,
         /// The validators that attested.
         validators: BTreeSet<GroupKey>,
-        /// How many consecutive epochs must now pass without an attestation.
+        /// For how many consecutive epochs the validators must now not be seen attesting before the doppelganger check ends.
         epochs: u64,
     },
     /// The doppelganger check has ended, and the node signs from now on.

@@ -77,7 +77,7 @@ pub enum Input {
     CheckpointsPolled {
         /// The beacon node.
         source: BeaconNodeId,
-        /// The slot that was polled.
+        /// The slot whose attestation data was requested from the beacon node.
         slot: Slot,
         /// The beacon node's attestation data, or `None` if the request failed.
         data: Option<AttestationData>,
@@ -172,7 +172,8 @@ pub enum Input {
         reads_plural_contributions: bool,
     },
 
-    /// The response to [`crate::Output::ExchangePriorities`]. Not sent if the priorities could not be scored.
+    /// The response to [`crate::Output::ExchangePriorities`]: the peers' ranked lists of supported versions, protocols and block types,
+    /// merged into one ranking. Not sent if the lists could not be merged.
     Priorities {
         /// The `slot` of the `Output::ExchangePriorities` that this input responds to.
         slot: Slot,
@@ -181,7 +182,7 @@ pub enum Input {
     },
     /// A peer's clock was measured. That happens when it connects, then regularly, and after [`crate::Output::MeasureClocks`].
     PeerClock {
-        /// The peer.
+        /// The peer whose clock was measured.
         peer: PeerIndex,
         /// The measurement.
         sample: ClockSample,
@@ -252,14 +253,14 @@ pub enum Input {
 
     /// The outcome of [`crate::Output::Verify`].
     Verified {
-        /// The job's ID.
+        /// The ID of the `Output::Verify` request whose signatures were checked.
         job: JobId,
         /// For each item of the job, whether its signature is valid.
         good: Vec<bool>,
     },
     /// The outcome of [`crate::Output::Combine`].
     Combined {
-        /// The job's ID.
+        /// The ID of the `Output::Combine` request whose partial signatures were combined.
         job: JobId,
         /// One outcome for each item of the job.
         outcomes: Vec<Combination>,
@@ -413,7 +414,8 @@ pub struct Head {
     pub root: Root,
     /// The root of the block that determines the attester duties of the head's epoch.
     pub previous_dependent_root: Root,
-    /// The root of the block that determines the attester duties of the following epoch.
+    /// The root of the block that determines the attester duties of the epoch after the head's epoch. The name comes from
+    /// `current_duty_dependent_root` in the Beacon API's head event.
     pub current_dependent_root: Root,
     /// Whether the beacon node's execution client has not verified the payload yet.
     pub is_optimistic: bool,
@@ -436,7 +438,7 @@ pub enum ClientQuery {
         /// The client's partial RANDAO reveal.
         randao_reveal: SignatureBytes,
     },
-    /// An aggregate to sign.
+    /// Requests an aggregate attestation for the client to sign.
     Aggregate {
         /// The slot attested in.
         slot: Slot,

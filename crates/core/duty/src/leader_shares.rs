@@ -12,7 +12,7 @@ const LEAST_EXCESS: usize = 2;
 /// How many of the cluster's recent blocks a node has led, compared with how often it was its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderShare {
-    /// The node.
+    /// The node whose blocks as consensus leader are counted here.
     pub leader: PeerIndex,
     /// For how many of the recent blocks the node was the consensus leader.
     pub led: usize,
@@ -26,7 +26,8 @@ pub struct LeaderShare {
 /// For one decided block: the node that actually proposed it as consensus leader, and the node that the leader rotation had chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lead {
-    /// The first available node in the leader rotation.
+    /// The node whose turn it was to propose the block: the first in the duty's leader order, starting at round 1, that was online and able
+    /// to lead. Differs from `leader` if another node took over.
     pub turn: PeerIndex,
     /// The node that first proposed the block.
     pub leader: PeerIndex,
@@ -39,8 +40,10 @@ impl LeaderShare {
     /// Returns the statistics of the latest block's consensus leader, if that node leads too often. `leads` lists the cluster's blocks,
     /// newest first.
     ///
-    /// A node leads too often if the leader rotation assigned the latest block to another node, and it has led at least 50% and
-    /// `LEAST_EXCESS` more blocks than the rotation assigned to it.
+    /// A node leads too often if both of these hold:
+    ///
+    /// - It led the latest block although it was another node's turn.
+    /// - It has led at least 1.5 times as many recent blocks as it had turns, and the difference is at least `LEAST_EXCESS`.
     pub fn if_skewed(leads: &[Lead]) -> Option<LeaderShare> {
         let leads = &leads[..leads.len().min(LeaderShare::BLOCKS)];
         let Lead { turn, leader } = *leads.first()?;

@@ -18,10 +18,11 @@ pub(crate) struct Progress {
     pub(crate) randao_incomplete: bool,
     /// The beacon node has reported the duties of the slot.
     pub(crate) duties_known: bool,
-    /// The beacon node that reported the duties was missing blocks, so its duties may differ from the peers' and the chain's.
+    /// The beacon node that reported the duties was missing blocks, so its duties may differ from the peers' and the chain's. This can
+    /// change the reason for a miss to `DutiesUnknown`.
     ///
-    /// This can change the reason for a miss to `DutiesUnknown`, but only in duty reports. In a response to a validator client, that reason
-    /// would become a server error, and the node would seem to be failing when only an aggregate is missing.
+    /// Set only when reporting a missed duty, not when explaining a failed request to the validator client. The client would get
+    /// `DutiesUnknown` as a server error, so the node would seem to be failing even if it merely had no aggregate to return.
     pub(crate) duties_from_lagging_node: bool,
     /// How many different roots the shares have signed.
     pub(crate) roots: usize,

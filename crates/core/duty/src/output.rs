@@ -43,7 +43,7 @@ pub enum Output {
     PollCheckpoints {
         /// The beacon node.
         source: BeaconNodeId,
-        /// The slot.
+        /// The slot to request attestation data for.
         slot: Slot,
     },
     /// Query the beacon nodes in this order from now on. Never emitted if there is only one beacon node.
@@ -89,8 +89,8 @@ pub enum Output {
         /// The values that the message refers to, as far as this node has them. A peer that only speaks Charon's protocol gets the message
         /// only if all of them are present and can be written in Charon's encoding.
         values: Vec<Value>,
-        /// Whether to attach the value proposed by `draft` when sending over the Phalanx-only fast protocol. That protocol never carries
-        /// the other entries of `values`.
+        /// Whether peers on Phalanx's fast protocol get the proposed value in full along with the consensus message, rather than just its
+        /// hash. Unlike Charon's protocol, the fast protocol never attaches any other value that the message refers to.
         sends_value: bool,
     },
     /// Send a message over the Phalanx-only fast protocol. Peers in `to` that do not speak that protocol are skipped.

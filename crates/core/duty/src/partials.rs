@@ -213,8 +213,8 @@ impl PartialSignatures {
         });
     }
 
-    /// Saves memory by shrinking entries of `assignments`. If `remains` returns a `Settled` for an entry, that smaller value replaces the
-    /// entry. Only the first call of this method has an effect.
+    /// Saves memory by replacing validators' collected partial signatures with a compact record of the combined signature. `remains`
+    /// returns that record for an entry, or `None` to keep the entry in full. Only the first call of this method has an effect.
     fn settle(&mut self, remains: impl Fn(Assignment, &Gathered) -> Option<Settled>) {
         if self.settled.is_none() {
             let mut settled = Vec::with_capacity(self.assignments.len());

@@ -14,7 +14,8 @@ pub const BUILDER: &str = "builder";
 
 /// The exclusive upper limit on a peer's priorities per topic.
 pub const MAX_PRIORITIES: usize = 1_000;
-/// The maximum number of topics per peer. Charon has three.
+/// The maximum number of ranked lists (*topics*) that one peer may send in Charon's priority protocol. Charon sends three: versions,
+/// protocols and block types.
 pub const MAX_TOPICS: usize = 100;
 
 /// One peer's ranked preferences for each topic, such as versions and protocols.
@@ -37,7 +38,7 @@ pub struct Topic {
     pub priorities: Vec<String>,
 }
 
-/// The priorities of one peer, signed by its node.
+/// One peer's ranked lists of the versions, protocols and block types that it supports, signed by its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedPriorities {
     /// The priorities.
@@ -46,12 +47,13 @@ pub struct SignedPriorities {
     pub signature: Vec<u8>,
 }
 
-/// The priorities that the peers have in common, as proposed by a leader, with the reports that they were computed from.
+/// A ranking of the versions, protocols and block types that enough peers support, as proposed by a consensus leader. Includes the peers'
+/// signed lists that it was computed from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonPriorities {
     /// The peers' signed, ranked lists of the versions, protocols and block types that they support, as received by the leader.
     pub reports: Vec<SignedPriorities>,
-    /// The scored priorities for each topic, computed from `reports`.
+    /// One merged ranking for each topic, such as versions or protocols, computed from the peers' lists in `reports`.
     pub topics: Vec<Scored>,
 }
 
@@ -101,7 +103,8 @@ impl CommonPriorities {
 pub struct Scored {
     /// The name of the ranked list that was scored, such as `version` or `protocol`.
     pub topic: String,
-    /// The priorities with their scores, highest first.
+    /// The options, such as version or protocol names, with their scores, highest first. Each peer that lists an option adds
+    /// `MAX_PRIORITIES` to its score, minus the option's index in that peer's list.
     pub priorities: Vec<(String, i64)>,
 }
 
@@ -123,7 +126,7 @@ pub enum PriorityError {
     /// A peer lists a topic twice.
     #[error("a peer listed a topic twice")]
     DuplicateTopic,
-    /// A peer lists a priority twice.
+    /// One of a peer's ranked lists contains the same option twice, such as the same version.
     #[error("a peer listed a priority twice")]
     DuplicatePriority,
     /// A peer lists too many priorities.

@@ -67,7 +67,8 @@ pub struct WatermarkQuery {
     pub wants_watermarks: bool,
 }
 
-/// A peer's reply to a watermark query.
+/// A peer's report of what it has seen from the querying node: the highest signed epochs and slots (*watermarks*), and any second process
+/// with that node's identity. The querying node uses it to detect an outdated slashing ledger, or that it is running twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatermarkReply {
     /// When the peer replied, by the peer's clock. The next query repeats this time.

@@ -15,7 +15,8 @@ use self::retries::Retries;
 use crate::window::Window;
 use crate::{Duty, DutyKind, EpochDuties, Head, PayloadMember, ProposerSlot, SyncMember};
 
-/// The number of recent heads whose optimistic status is remembered. Sync committee duties need it when they are reported, two slots later.
+/// The number of recent heads whose optimistic status is remembered. The engine reports a missed sync committee duty two slots after the
+/// duty's slot, and must then still know whether that slot's head was optimistic.
 const REMEMBERED_HEADS: usize = 4;
 
 /// The duty kinds that the schedule starts automatically in their slot.
@@ -417,7 +418,8 @@ impl Schedule {
         self.quiet_until.is_some_and(|until| now < until)
     }
 
-    /// Caches the time of the next event. Call this after starting every duty that can start now.
+    /// Caches the next time at which a duty may start or a request for duties may be due, so that the schedule need not be checked until
+    /// then. Call this after starting every duty that can start now.
     pub(crate) fn settle(&mut self, window: &Window, now: Time) {
         self.quiet_until = None;
         // Before genesis the schedule is never quiet, so that the first epoch's duties are requested once a slot.

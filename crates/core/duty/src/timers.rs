@@ -29,7 +29,8 @@ pub(crate) enum Timer {
     Retry,
     /// Fires to request a missing value from the next peer.
     ValueRequest,
-    /// Fires when the duty's `PlannedStep` is due.
+    /// Fires to run the action that the duty has scheduled for later (its `PlannedStep`), such as polling for payload attestation data
+    /// again or requesting a copy of the decided block.
     Step,
     /// Fires to ask the slashing ledger again for permission to sign, after the ledger's disk write failed.
     PermitRetry,

@@ -142,7 +142,8 @@ fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) 
 /// Validates `data.index`, which from Gloas on states whether the head block's payload was present.
 ///
 /// If the head is from the attestation's own slot, its payload cannot be present yet, and the network rejects that claim. For an older
-/// head, honest nodes may disagree, so the index must match this node's own only until the relaxed rules apply.
+/// head, honest nodes may disagree. So if this node has the same head, the index must match its own only until `view.is_late` is set, when
+/// consensus has gone undecided for at least f + 1 rounds and f + 1 seconds.
 fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_same_block = data.beacon_block_root == own.beacon_block_root;
     if is_same_block && data.index != own.index && !view.is_late {

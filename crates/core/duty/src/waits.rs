@@ -12,8 +12,8 @@ use crate::{DutyKind, Reason};
 ///
 /// Beacon nodes may count such messages as validator liveness, so the node does not sign them during a doppelganger check.
 ///
-/// Nor does it sign them while the brake has stopped signing after a slashing. A peer restored from a backup waits for an epoch without
-/// validator activity to end its doppelganger check, and would never see one.
+/// Nor does it sign them while the brake has stopped signing after a slashing. A peer restored from a backup then needs an epoch without
+/// validator activity to end its own doppelganger check. If the other nodes kept signing these messages, that epoch would never come.
 pub fn holds_back(brake: &Brake, check: Option<&DoppelgangerCheck>, kind: DutyKind) -> Option<Reason> {
     if !is_sign_of_life(kind) {
         return None;

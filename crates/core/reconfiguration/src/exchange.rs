@@ -53,9 +53,10 @@ impl Query {
         }
     }
 
-    /// Whether `self` lists a message that `other` does not.
+    /// Whether the node that sent `self` has a signed message about a cluster change, such as an approval, that the sender of `other` is
+    /// missing. Each query lists the messages that its sender has.
     ///
-    /// Always false if the two queries are for different locks.
+    /// Always false if the two queries are for different cluster locks.
     pub fn has_more_than(&self, other: &Query) -> bool {
         if self.lock != other.lock {
             return false;

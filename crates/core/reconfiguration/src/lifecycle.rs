@@ -36,7 +36,8 @@ use crate::switch::{self, MAX_POSTPONEMENTS};
 /// shares for the whole delay.
 const REPLACEMENT_REPORT_DELAY_MS: i64 = 5_000;
 
-/// The lifecycle state of one node process, which runs one cluster lock.
+/// The state machine that decides when a running node switches to a new cluster lock, and when it expires, backs up or deletes key shares.
+/// An instance lasts for one process, which runs one cluster lock.
 #[derive(Debug)]
 pub struct Lifecycle {
     me: PeerIndex,
@@ -64,8 +65,11 @@ pub struct Lifecycle {
     brake_sent_to_engine: StoredBrake,
     /// Whether the engine has been told, with `Action::SetEngineStopped`, to stop signing attestations and blocks.
     is_engine_stopped: bool,
-    /// The peers last sent to the engine with [`Action::PassDoubtedPeers`]. They may know that this node's restored key shares were
-    /// replaced, so the doppelganger check ignores their attestations.
+    /// The peers last sent to the engine with [`Action::PassDoubtedPeers`]. After a restore from backup, these are the peers that have
+    /// stored an expiry for their key shares, or have not reported their lock.
+    ///
+    /// Peers' attestations normally show that the restored shares are still valid. These peers might already be signing with newer shares,
+    /// so the doppelganger check ignores their attestations.
     doubted: BTreeSet<PeerIndex>,
 }
 

@@ -70,7 +70,8 @@ pub enum Body {
     Changed {
         /// The suggestion that produced the new lock.
         id: Id,
-        /// The last epoch in which the old key shares may sign. `None` if the new lock keeps the same shares.
+        /// The last epoch in which the key shares of the replaced lock may sign, before the new lock's shares take over. `None` if the new
+        /// lock keeps the same shares.
         last_epoch: Option<Epoch>,
     },
 }

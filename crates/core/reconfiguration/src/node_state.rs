@@ -106,7 +106,8 @@ pub struct UnusedShares {
 }
 
 impl UnusedShares {
-    /// Returns the shares that take over after `last_old_epoch`, or `None` if the next epoch would overflow.
+    /// Describes new key shares that may first sign in the epoch after `last_old_epoch`, the last epoch of the shares that they replace.
+    /// Only that first epoch is stored, not the shares. Returns `None` if it would overflow.
     pub fn after(last_old_epoch: Epoch) -> Option<UnusedShares> {
         Some(UnusedShares { first_epoch: Epoch(last_old_epoch.0.checked_add(1)?) })
     }

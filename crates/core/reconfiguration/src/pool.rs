@@ -152,8 +152,8 @@ impl SuggestionPool {
     /// Whether suggesting the change in `entry` again would be redundant. True if the change has produced a new lock, or is still pending
     /// and this operator has not declined it.
     ///
-    /// Once this node has sent its signatures, the operator cannot retract a pending change. It may then be suggested again if another
-    /// operator has dropped out, or if it publishes exits.
+    /// Once this node has sent its signatures, the operator cannot retract a pending change, so suggesting it again must stay possible. The
+    /// result is then false if any operator has declined or reported a failure, or if the change publishes voluntary exits.
     fn still_stands(&self, entry: &Entry, now: u64) -> bool {
         match entry.state(now) {
             // After this node has released its signatures, the operator cannot retract the suggestion. So a new one has to be possible
@@ -407,7 +407,8 @@ impl SuggestionPool {
         self.entries.entry(id).and_modify(|entry| entry.is_overtaken = true);
     }
 
-    /// Whether a ceremony has produced this lock's successor.
+    /// Whether one of the pool's changes has completed its key ceremony, and so has replaced the cluster lock that the pool belongs to.
+    /// `now` is the Unix time, in seconds, at which each change's state is evaluated.
     fn has_new_lock(&self, now: u64) -> bool {
         self.entries.values().any(|entry| entry.content().changes_lock() && entry.state(now) == State::Done)
     }

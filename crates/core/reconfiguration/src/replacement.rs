@@ -79,8 +79,10 @@ pub struct ReplacementProofs {
     node: NodePublicKey,
     /// The node's locks, from the current lock to the oldest. Each lock comes with the operators' reports that it was replaced.
     locks: Vec<(LockSummary, Reports)>,
-    /// The IDs of the suggested changes that the cluster has given up on, as confirmed by this node's operator. Reports that such a change
-    /// replaced a lock are ignored.
+    /// The IDs of the suggested changes that the operators abandoned before they took effect, as confirmed by this node's operator.
+    ///
+    /// Reports that such a change replaced a lock are ignored. Some nodes may have sent one before the change was abandoned, and faulty
+    /// operators could add the rest of the f + 1 reports that make a proof.
     void: BTreeSet<Id>,
     /// The signed messages that suggested removing operators, by ID. One is stored only after enough operators have reported that the
     /// removal was carried out.

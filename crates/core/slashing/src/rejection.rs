@@ -101,7 +101,7 @@ pub enum Rejection {
          stop this one"
     )]
     SharesExpired {
-        /// The last epoch in which the expired key shares could sign.
+        /// The last epoch in which this node's key shares were allowed to sign, before new shares replaced them.
         last_epoch: Epoch,
     },
     /// The shares were split from existing validator keys, and the doppelganger check for those keys has not ended yet.

@@ -56,7 +56,8 @@ pub struct Contents {
 pub struct Batch {
     /// The validators to add. They start with an empty history.
     pub validators: Vec<GroupKey>,
-    /// New floors for validators that are already registered.
+    /// New lower bounds on the attestation epochs and block slot that a validator may sign. Only for validators that are already
+    /// registered.
     pub floors: Vec<(GroupKey, Floor)>,
     /// New records for validators that are already registered.
     pub records: Vec<(GroupKey, Record)>,

@@ -62,7 +62,8 @@ pub struct OutgoingMessage {
     pub to: PeerIndex,
     /// The kind of the message.
     pub channel: Channel,
-    /// What the message is about.
+    /// What the message carries, such as secret shares or a broadcast on one topic. It determines whether the message replaces an earlier
+    /// one to the same peer on the same channel.
     pub subject: Subject,
     /// The encoded message. On [`Channel::Shares`] it contains secrets.
     pub bytes: Zeroizing<Vec<u8>>,

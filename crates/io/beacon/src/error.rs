@@ -191,7 +191,7 @@ impl Error {
         }
     }
 
-    /// Returns the shortest `Retry-After` delay among the endpoints, or `None` if any of them requested no delay.
+    /// Returns the shortest `Retry-After` delay among the failed endpoints, or `None` if any of them failed without sending that header.
     pub fn retry_after(&self) -> Option<Duration> {
         let Error::Failed { failures, .. } = self else { return None };
         failures.iter().map(|failure| failure.problem.retry_after()).min().flatten()

@@ -92,7 +92,7 @@ pub enum Error {
         path: PathBuf,
         /// The hash of the cluster lock that the ledger belongs to.
         lock: Root,
-        /// The last epoch in which the old lock's key shares may sign.
+        /// The last epoch in which the key shares of `lock`, the old cluster lock, may sign.
         last: Epoch,
     },
     /// The ledger's disk failed.

@@ -122,7 +122,8 @@ impl KeyCeremony {
         self.ceremony.is_leaving()
     }
 
-    /// Returns the last epoch in which the old shares may sign, if this ceremony replaces shares.
+    /// For a resharing, returns the last epoch in which the key shares being replaced may sign. Returns `None` if this ceremony replaces no
+    /// shares.
     pub fn last_old_epoch(&self) -> Option<Epoch> {
         self.ceremony.last_old_epoch()
     }

@@ -56,7 +56,8 @@ impl Page {
         }
     }
 
-    /// Returns the last epoch in which the key shares may sign, or `None` if the ledger has recorded no such limit.
+    /// Returns the last epoch in which this node's key shares may sign before new shares take over, or `None` if the exported ledger has no
+    /// such expiry.
     pub fn handover(&self) -> Option<Handover> {
         self.handover.map(|(last_epoch, slots_per_epoch)| Handover { last_epoch, slots_per_epoch })
     }

@@ -236,7 +236,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(std::mem::take(&mut self.unreported))
     }
 
-    /// Executes a ceremony's command, which may set or withdraw the last epoch in which the key shares may sign.
+    /// Executes a key ceremony's command, which queries the ledger, or sets or removes the last epoch in which this node's current key
+    /// shares may sign. After a call to `expire`, that epoch can no longer be removed.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         // `expiry` is set once there is proof that the cluster lock was replaced. From then on, the last signing epoch is permanent, and no
@@ -250,7 +251,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(reply)
     }
 
-    /// Records the last epoch in which the key shares may sign. A later call can only lower that epoch.
+    /// Permanently expires this node's key shares after epoch `requested`, because their cluster lock has been replaced. A later call can
+    /// only lower that epoch.
     fn expire(&mut self, requested: Epoch, present: Present) {
         let last_epoch = self.expiry.map_or(requested, |earlier| earlier.last_epoch.min(requested));
         // The ledger stores an expiry as a `Handover`.

@@ -61,7 +61,7 @@ pub enum Event {
     Joined(PeerIndex),
     /// A peer disconnected, possibly only briefly.
     Left(PeerIndex),
-    /// A peer reported a different ceremony step.
+    /// A peer's ceremony step has changed since its previous report.
     Reached {
         /// The peer that reported the step.
         peer: PeerIndex,
@@ -81,12 +81,12 @@ pub enum Event {
     Refused {
         /// The peer that is not in this node's ceremony.
         peer: PeerIndex,
-        /// The reason, from the peer or this node.
+        /// Why the peer is not in this node's ceremony, as reported by the peer or determined by this node.
         why: String,
     },
     /// A peer sent its nickname and version.
     Named {
-        /// The peer.
+        /// The peer that sent its nickname and version.
         peer: PeerIndex,
         /// The nickname that the peer's operator chose. May be empty.
         nickname: String,

@@ -17,7 +17,8 @@ pub enum Class {
     PeerInfo,
     /// Charon's priority protocol, which runs once per epoch. Request-response.
     Priorities,
-    /// The rollback check between Phalanx nodes. Request-response.
+    /// Queries for the highest epochs and slot that a peer has seen this node sign, which detect a rolled-back slashing protection
+    /// database. Only between Phalanx nodes. Request-response.
     Watermarks,
     /// Builder registrations that change fee recipients, between Phalanx nodes. One-way.
     Registrations,

@@ -40,7 +40,7 @@ pub enum Event {
     },
     /// Partial signatures from the peer's own key shares, not yet verified.
     Partials {
-        /// The peer that sent them.
+        /// The peer that sent the partial signatures.
         from: PeerIndex,
         /// The signatures.
         set: PartialSet,
@@ -85,7 +85,7 @@ pub enum Event {
     },
     /// A peer violated a protocol.
     Fault {
-        /// The peer.
+        /// The peer that violated the protocol.
         peer: PeerIndex,
         /// The violation.
         fault: PeerFault,

@@ -58,7 +58,8 @@ struct Shared {
     outboxes: BTreeMap<(PeerIndex, Class), Arc<Outbox>>,
     watermark_clients: BTreeMap<PeerIndex, WatermarkClient>,
     priorities: Arc<Exchange>,
-    /// The clients that request each peer's priorities.
+    /// One request client per peer, for fetching the versions, protocols and block types that the peer prefers (Charon's priority
+    /// protocol).
     priority_clients: BTreeMap<PeerIndex, Requester>,
     connected: watch::Receiver<ConnectedPeers>,
     other_shares: watch::Receiver<OtherShares>,

@@ -57,7 +57,7 @@ pub(crate) struct Mesh {
     pub(crate) other_shares: watch::Receiver<OtherShares>,
     /// The listen addresses, with the ports that were actually bound.
     pub(crate) listening: Vec<Multiaddr>,
-    /// Opens subprotocols on the same connections.
+    /// A handle that lets another host in this process, such as a key ceremony's, open a side channel on this mesh's connections.
     pub(crate) carrier: Carrier,
 }
 

@@ -26,7 +26,8 @@ const KEPT_MESSAGES: usize = 4096;
 /// The delay before reopening a stream that broke or could not be opened. Status messages must resume before the peer misses two.
 const REOPEN_DELAY: Duration = Duration::from_millis(500);
 
-/// The state of the shared stream to one peer for one message class.
+/// The state of a long-lived stream that carries many small messages, to avoid opening a stream for each. There is one per peer and message
+/// class, such as consensus messages or partial signatures.
 #[derive(Default)]
 pub(crate) struct SharedStream {
     /// The peer's session number, which changes when the peer reconnects. The other fields are only valid for this session.
@@ -36,7 +37,7 @@ pub(crate) struct SharedStream {
     encoding: Option<Encoding>,
     /// The open shared stream. While it is `None`, each message needs its own stream.
     open: Option<Open>,
-    /// When to next offer a shared stream. `None` while one is open, or if the peer does not support them.
+    /// When to next try opening the long-lived stream to the peer. `None` while it is open, or if the peer does not support such streams.
     offer_at: Option<Instant>,
     /// Recently written messages, oldest first. They are resent if the stream breaks, because they may not have arrived.
     written: VecDeque<(Instant, QueuedMessage)>,

@@ -73,7 +73,8 @@ impl Visitors {
         Some(oldest)
     }
 
-    /// Returns when the next visitor connection expires.
+    /// Returns the earliest time at which a visitor's connection reaches its maximum lifetime. A visitor is a peer that may connect only
+    /// briefly, to send queries.
     pub(crate) fn next_end(&self) -> Option<Instant> {
         self.0.lock().values().filter_map(|visitor| Some(visitor.connections.first()?.1)).min()
     }

@@ -116,7 +116,8 @@ impl Settings {
             && missing.contains(&format!("--{ENDPOINTS} <URL>"))
     }
 
-    /// Inspects the node's directory. Returns `None` if the command does not operate on a node, or has no permission to read the directory.
+    /// Resolves the paths of the data directory, cluster lock and ledger, and checks whether a node exists there. Returns `None` if the
+    /// command does not operate on a node, or has no permission to read the directory.
     fn place(&self) -> Option<Place> {
         let directory = self.path("data-dir")?;
         let lock = self.path("lock-file")?;

@@ -95,7 +95,7 @@ fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
 
 /// The result of merging a backed-up `fleet.toml` into the current one.
 pub(crate) struct Merged {
-    /// The merged file: the settings that only the backup has, followed by the current text.
+    /// The new content of `fleet.toml`: the settings found only in the backed-up file, followed by the text of the current file.
     pub(crate) text: String,
     /// The settings that only the backup has.
     pub(crate) added: Vec<String>,

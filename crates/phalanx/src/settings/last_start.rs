@@ -41,8 +41,8 @@ const BESIDE_LOCK: [(&str, &str); 2] =
 impl Settings {
     /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse.
     ///
-    /// Returns true if the saved settings are reused by default. Returns false if there are none, or if the command starts the node with a
-    /// beacon node set.
+    /// Returns true if the command reuses all saved settings, apart from the exceptions in `reuses`. Returns false if the file is missing
+    /// or unreadable, or if the command starts the node and another source already specifies a beacon node.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
         let last = match LastStart::read(directory, &mut self.warnings) {
             Ok(Some(last)) => last,

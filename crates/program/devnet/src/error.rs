@@ -58,7 +58,7 @@ pub enum Error {
     /// The rehearsal chain did not respond, or rejected a request.
     #[error("{0}")]
     Rehearsal(String),
-    /// A process could not be traced.
+    /// The crash sweep test tool could not attach `strace` to a node or inject a disk fault, or the node did not start or exit as expected.
     #[error("{0}")]
     Tracing(String),
     /// The run was interrupted before its first slot.

@@ -118,7 +118,7 @@ struct Run {
     unsigned_data: Arc<UnsignedDataLog>,
     stalls: Vec<(Slot, Duration)>,
     wait_meter: WaitMeter,
-    /// The delays of the overloaded slots.
+    /// The CPU scheduling delays measured in each slot in which the machine was too busy to keep up.
     delays: BTreeMap<Slot, Delay>,
     replacement: Option<Replacement>,
     _relay: Option<Relay>,

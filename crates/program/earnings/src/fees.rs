@@ -49,7 +49,8 @@ pub struct Fee {
     pub outcome: FeeOutcome,
     /// The fee recipient address in the block itself. In a builder's block this is usually the builder's address.
     pub named_address: Option<Address>,
-    /// The amount that the fee recipient received, if the chain shows one. If the outcome is a fault, this is an upper bound.
+    /// The amount that the fee recipient received, if the chain shows one. If `outcome` is `Underpaid`, `Diverted` or `Missing`, this is an
+    /// upper bound.
     pub paid_gwei: Option<u64>,
     /// The evidence for `paid_gwei`.
     pub evidence: FeeEvidence,

@@ -88,7 +88,7 @@ pub struct Report {
 pub struct Gap {
     /// The first epoch of the gap.
     pub epoch: u64,
-    /// The start time of the gap's first epoch.
+    /// The start of the first epoch with missing or incomplete earnings data, in Unix seconds.
     pub time: u64,
     /// The number of epochs in the gap.
     pub epochs: u64,

@@ -37,7 +37,8 @@ impl Latest {
         fees.truncate(KEPT_FEES);
     }
 
-    /// Returns the most recent fee checks since startup, newest first.
+    /// Returns the latest results of checking whether the cluster's blocks paid the fee recipient, newest first. Only covers checks since
+    /// startup.
     pub fn fees(&self) -> Vec<Fee> {
         self.fees.lock().iter().cloned().collect()
     }

@@ -334,7 +334,8 @@ impl Reader {
         Ok(fees)
     }
 
-    /// Returns the fee checks in these epochs, except for blocks that a reorg has since removed.
+    /// Returns the stored results of checking whether the cluster's blocks in these epochs paid the fee recipient, newest first. Omits
+    /// blocks that a reorg has since removed.
     fn fees(&self, epochs: &Range<u64>) -> Rows<Fee> {
         if !self.file.table_exists(None, "fees")? {
             return Ok(Vec::new());

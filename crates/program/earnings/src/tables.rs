@@ -107,7 +107,7 @@ impl<W: Write> Csv<W> {
         self.0.flush()
     }
 
-    /// Writes the table of fee checks, with one row per checked block.
+    /// Writes the table that shows whether the cluster's blocks paid the fee recipient, with one row per block that was checked.
     pub fn fees(&mut self, report: &Report) -> std::io::Result<()> {
         self.head(
             &["time", "slot", "outcome", "named_address"],

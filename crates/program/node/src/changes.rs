@@ -175,7 +175,8 @@ struct Changes<'a> {
     /// The suggested cluster changes that `record_exits` has already written to the exit record, the file that tracks who holds exit
     /// signatures.
     recorded: BTreeSet<Id>,
-    /// The suggestions that could not be written to the record of exits. The write is retried, but its failure is logged only once.
+    /// The suggested cluster changes that involve exit signatures, and for which `record_exits` failed to record who holds those
+    /// signatures. The write is retried, but its failure is logged only once.
     failed_records: BTreeSet<Id>,
     recovery: &'a RecoveryProtocol,
 }

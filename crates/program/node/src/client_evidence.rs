@@ -9,8 +9,8 @@ use cluster::builders::{Builder, DATA_MAX};
 use diagnosis::gloas::Gap;
 use eth::{Address, Slot};
 
-/// The number of epochs for which a received setting stays valid. Clients resend their settings every epoch, but may stop at the Gloas
-/// fork.
+/// For how many epochs the node keeps reporting a mismatched or unreadable proposer setting, such as a fee recipient, after the validator
+/// client last sent it. Clients resend their settings every epoch, but may stop at the Gloas fork.
 const SETTING_EPOCHS: u64 = 4;
 
 /// The maximum number of builder requests recorded per slot.

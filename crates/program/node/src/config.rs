@@ -52,8 +52,8 @@ pub struct Config {
     pub validator_keys_passphrase: Option<custody::Passphrase>,
     /// Remote signers that hold some or all of this node's key shares.
     pub remote_signers: Vec<RemoteSignerConfig>,
-    /// The length in epochs of the doppelganger check, which watches for another client attesting with split keys on the node's first
-    /// start. 0 disables the check.
+    /// The length in epochs of the doppelganger check. If the key shares were split from existing validator keys, the node watches on its
+    /// first start for another client that still attests with the original keys. 0 disables the check.
     pub doppelganger_epochs: u64,
     /// The listen address of the validator API, or `None` to disable it.
     pub validator_api_address: Option<SocketAddr>,

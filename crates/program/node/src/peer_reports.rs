@@ -10,8 +10,9 @@ use qbft::PeerIndex;
 use reconfiguration::lifecycle::Operator;
 use wire::charon::PeerInfo;
 
-/// The latest report from each peer, shared between clones. A report is kept when its peer disconnects, because the disconnect event may
-/// arrive after the next connection's report.
+/// The state that each peer last announced, such as its cluster lock hash and whether it has a backup. Clones share the table.
+///
+/// An entry is kept when its peer disconnects, because the disconnect event may arrive after the announcement on the next connection.
 #[derive(Clone, Default)]
 pub(crate) struct PeerReports(Arc<Mutex<BTreeMap<PeerIndex, Operator>>>);
 
@@ -31,7 +32,8 @@ impl PeerReports {
         });
     }
 
-    /// Returns each operator's latest report, together with its connection state.
+    /// Returns the state that each operator's node last announced, such as its cluster lock hash and whether it has a backup, together with
+    /// its current connection state.
     pub(crate) fn operators(&self, host: &net::Host) -> BTreeMap<PeerIndex, Operator> {
         let connected = host.connected();
         let other_shares = host.other_shares().borrow().clone();

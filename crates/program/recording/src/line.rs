@@ -41,7 +41,8 @@ impl Line {
         if source == 0 { self } else { Line::From { source, input: Box::new(self) } }
     }
 
-    /// Converts a small input to its line. Large inputs are encoded by the writer instead.
+    /// Converts an engine input to a line of the recording. Inputs that can be large, such as peer messages and fetched duty data, are
+    /// encoded separately through `InputCopy`, and only yield `Line::Tick` here.
     pub(super) fn of(input: &Input) -> Line {
         match input {
             Input::Resolved(duties) => Line::Resolved(Box::new(duties.into())),

@@ -232,11 +232,12 @@ pub(crate) enum Line {
         /// field and `of_slot`.
         #[serde(default, skip_serializing_if = "is_false")]
         optimistic: bool,
-        /// Whether the checked block is from the duty's own slot. Only applies if the beacon node knows the block.
+        /// True if the beacon node knows `block`, the block root that it was asked to look up, and that block is from the duty's own slot.
         #[serde(default, skip_serializing_if = "is_false")]
         of_slot: bool,
-        /// The number of verified blocks after `block` and before the duty's slot, up to a cap. Only applies if `block` is the parent of a
-        /// proposed block. This field and `checkpoint` are copied from [`duty::BlockPosition`].
+        /// If `block` is the parent of a proposed block, the number of blocks that the proposal would skip, capped at 2. These are the
+        /// blocks that the beacon node has verified after `block` and before the duty's slot. See [`duty::BlockPosition`] for this field
+        /// and `checkpoint`.
         #[serde(default, skip_serializing_if = "is_zero")]
         later_blocks: u8,
         #[serde(default, skip_serializing_if = "Option::is_none")]

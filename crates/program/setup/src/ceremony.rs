@@ -100,7 +100,7 @@ pub struct Options {
 
 /// Settings for running a ceremony over the existing connections of a running cluster.
 pub struct InSubprotocol {
-    /// The subprotocol, which is named by [`subprotocol_name`].
+    /// The side channel on the cluster's connections that carries the ceremony's messages. Its name comes from [`subprotocol_name`].
     pub subprotocol: net::Subprotocol,
     /// Cancelling this token aborts the ceremony. The old key shares then stay valid: their last epoch is removed from the slashing
     /// protection database. Cancelling has no effect once this node has signed the new lock.
@@ -142,9 +142,9 @@ pub enum Progress {
     },
     /// A peer refuses to take part with this node.
     Refused {
-        /// The peer that refused.
+        /// The peer that is connected, but is in a different key ceremony or in none.
         peer: OperatorName,
-        /// The reason that the peer gave.
+        /// The reason, as given by the peer or determined by this node.
         why: String,
     },
     /// This node was stopped after it stored its key shares. Other operators may still need it to be online.

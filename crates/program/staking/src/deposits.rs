@@ -29,7 +29,7 @@ pub struct ClusterView {
 /// What the beacon nodes reported about the cluster's validators and their deposits.
 #[derive(Debug, Default)]
 pub struct ChainReport {
-    /// One observation for each beacon node that responded.
+    /// The cluster's on-chain validators and the pending deposit queue, as seen by each beacon node that responded.
     pub observations: Vec<Observation>,
     /// Messages that explain why a beacon node's report is incomplete. Each names the beacon node.
     pub problems: Vec<String>,
@@ -52,7 +52,7 @@ impl ClusterView {
         self.peers.iter().position(|peer| peer.is_me)
     }
 
-    /// The state of each operator's node with regard to this lock.
+    /// Returns, for each operator's node, whether it is connected, runs the cluster lock `lock`, and can perform its duties.
     pub fn nodes(&self, lock: &Lock) -> Vec<NodeState> {
         let state = |(position, peer): (usize, &Peer)| match (peer.lock_hash, peer.is_able) {
             _ if !peer.is_me && !peer.is_connected => NodeState::Absent,

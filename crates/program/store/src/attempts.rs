@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The size limit for each file. A node writes about 20 KiB.
+/// The size limit for reading the file of each component's latest result, and the file of dismissed failures. A node writes about 20 KiB.
 const MAX_BYTES: usize = 4 << 20;
 
 /// The maximum number of slots kept in the file that lists which failures the operator has dismissed. Older slots can be dropped, because

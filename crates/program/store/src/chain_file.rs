@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::{DataDirectory, Error, directory, names};
 
-/// The maximum size of the chain's file, which normally has about 8 kB.
+/// The maximum size of `chain.json`, which stores the chain's constants and fork schedule. It is normally about 8 kB.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// The stored constants and forks of one node's chain.

@@ -373,7 +373,8 @@ fn exceeds_max_age(path: &Path, now: u64) -> bool {
     now > unix_time.as_secs() + LIFETIME_S + AFTER_EXPIRY_S
 }
 
-/// Whether a file name could refer to an operator's consent file, or to a temporary copy of it. Returns true when in doubt.
+/// Whether a file name could refer to a consent file, or to a temporary copy of one. A consent file records that the operator approved a
+/// cluster change on this machine. Returns true when in doubt.
 ///
 /// Some file systems ignore case or normalise Unicode. So every non-ASCII name counts as a match, as does every name that contains
 /// `consent.json` in upper or lower case.

@@ -80,7 +80,7 @@ pub enum Error {
         /// The path of the ledger that exists in the usual place, beside the cluster lock.
         usual: PathBuf,
     },
-    /// There is neither a slashing ledger nor a declared signing history.
+    /// There is no slashing protection database, and no `signing-history.json` (EIP-3076) from which to create one.
     NoLedger {
         /// The path at which the ledger was expected.
         path: PathBuf,

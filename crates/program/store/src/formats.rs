@@ -56,8 +56,8 @@ impl Format {
     /// The deposit file of the staking launchpad.
     pub const DEPOSITS: Format = Format::new("a deposit data file", &[&["withdrawal_credentials"]]);
 
-    /// All formats, in the order in which they are tried. A file of one format can contain the keywords of another. The more specific
-    /// format therefore comes first.
+    /// All recognised file formats, in the order in which `Format::of` searches a file for their identifying keywords. A file of one format
+    /// can contain the keywords of another, so the more specific format comes first.
     const ALL: [Format; 13] = [
         Format::new("a backup", &[&["age-encryption.org"]]),
         Format::new("a database, such as a slashing DB", &[&["SQLite format 3"]]),

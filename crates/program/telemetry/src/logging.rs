@@ -181,7 +181,8 @@ pub fn flush() {
     }
 }
 
-/// Sets the file that receives the [`last_words`], even if the process exits before logging starts. Later calls have no effect.
+/// Sets the log file to which [`last_words`] writes why the process is exiting, even if it exits before logging starts. Later calls have no
+/// effect.
 pub fn name_file(path: &Path, format: Format) {
     FILE.get_or_init(|| (path.to_owned(), format));
 }

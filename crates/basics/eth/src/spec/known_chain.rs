@@ -77,9 +77,12 @@ impl KnownChain {
         std::mem::replace(&mut self.announcements, received) != self.announcements
     }
 
-    /// Chooses the chain configuration to follow. First drops the beacon nodes with an obsolete schedule, which still lists a cancelled or
-    /// rescheduled fork. Then applies [`KnownChain::follow_at_start`] to the rest. The beacon nodes' fork schedules must be
-    /// [recorded](Self::record_forks) first.
+    /// Chooses the chain configuration to follow. `names` and `main` hold the main beacon nodes' names and configurations in order of
+    /// preference, with `None` for one that did not respond. Their fork schedules must be [recorded](Self::record_forks) first.
+    ///
+    /// Beacon nodes that still list a cancelled or rescheduled fork are ignored. [`KnownChain::follow_at_start`] chooses among the rest,
+    /// and prefers the newest schedule of future forks. Returns `None` if none of the rest has reported a configuration that matches this
+    /// chain.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.
         let is_current =

@@ -7,9 +7,9 @@ use duty::beacon_nodes::{Condition, Overview, Role, Side};
 /// Which of this node's beacon nodes are cut off from the network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Isolation {
-    /// The positions of the isolated beacon nodes.
+    /// The indices, in this node's beacon node list, of the isolated beacon nodes: those that have zero peers and are behind or syncing.
     pub positions: BTreeSet<usize>,
-    /// True if all main beacon nodes are isolated.
+    /// True if every main beacon node is isolated: it has zero peers and is behind or syncing. Fallbacks and spares do not count.
     pub covers_all_main: bool,
     /// True if the cluster's beacon nodes disagree on checkpoints, and the isolated ones are the only dissenters. A local beacon node is
     /// isolated if it has zero peers and is behind or syncing.
@@ -17,7 +17,8 @@ pub struct Isolation {
 }
 
 impl Isolation {
-    /// Finds this node's isolated beacon nodes. `peerless` holds the positions of those that report zero peers.
+    /// Finds this node's isolated beacon nodes: those that have zero peers and are also behind or syncing. `peerless` holds the indices of
+    /// the beacon nodes that report zero peers.
     pub(crate) fn of(overview: &Overview, peerless: &BTreeSet<usize>, me: usize) -> Isolation {
         let own = || overview.local.iter().map(|own| own.report).enumerate();
         let positions: BTreeSet<usize> = own()

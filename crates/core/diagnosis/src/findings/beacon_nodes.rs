@@ -147,8 +147,8 @@ pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     Some(finding.because(&advice.cause))
 }
 
-/// Returns a finding for each degradation of a healthy beacon node. Unhealthy beacon nodes are skipped, because their condition already
-/// explains their degradations.
+/// Returns a finding for each task that an otherwise healthy beacon node fails at: streaming events, accepting fee recipients, or accepting
+/// builder registrations. Unhealthy beacon nodes are skipped, because their condition already explains such failures.
 pub(super) fn degradations(facts: &Facts) -> impl Iterator<Item = Finding> {
     let healthy = |position: usize| match facts.beacon_nodes.get(position) {
         Some((name, Condition::Healthy)) => Some(name),

@@ -11,7 +11,8 @@ use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 use crate::words::Advice;
 
-/// Returns one finding per cause, from the day that the Gloas fork is announced or scheduled.
+/// Returns one finding for each problem that may cost the cluster duties or fees after the Gloas fork. Returns nothing until the fork is
+/// announced or scheduled.
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     if let Some(announced) = facts.gloas_announced {
         let title = format!("The beacon node has not scheduled the Gloas fork ({})", utc_time(announced));

@@ -40,8 +40,10 @@ impl Component {
     }
 }
 
-/// Whether a Gloas requirement is known to be unmet, or could not be tested. The discriminants are offsets into the `GapKinds` bit set: a
-/// gap's bit index is `grade + component`.
+/// Whether a component, such as a beacon node or a signer, is known to fail a Gloas requirement, or could not be tested.
+///
+/// The discriminants are offsets into the `GapKinds` bit set. The bit index for a `Component` with a given grade is the sum of their two
+/// discriminants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
     /// The component does not meet the requirement.
@@ -198,7 +200,8 @@ impl GapKinds {
         GapKinds(gaps.iter().fold(0, |bits, gap| bits | bit(gap.component(), gap.grade())))
     }
 
-    /// Returns every pair of component and grade that this release knows. The pairs with `Grade::Unmet` come first.
+    /// Returns every kind of Gloas readiness problem that this release knows: each component (beacon node, builder and so on), paired with
+    /// each grade (not ready, or untested). The pairs with `Grade::Unmet` come first.
     pub(crate) fn all() -> impl Iterator<Item = (Component, Grade)> {
         [Grade::Unmet, Grade::Unknown]
             .into_iter()

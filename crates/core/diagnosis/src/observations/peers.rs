@@ -24,8 +24,9 @@ struct Details {
     program: String,
     sole_relays: Vec<u8>,
     shutdown: Option<Shutdown>,
-    /// When the peer's process started and when it sent the report, in Unix nanoseconds by its own clock.
+    /// When the peer's process started, in Unix nanoseconds by the peer's own clock.
     started_at_ns: i64,
+    /// When the peer sent the report, in Unix nanoseconds by its own clock.
     sent_at_ns: i64,
 }
 

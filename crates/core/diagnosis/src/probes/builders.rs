@@ -41,7 +41,8 @@ pub struct ProbedBuilder {
     pub is_named_by_host: bool,
     /// The builder's response time, or why the request failed.
     pub response: Result<Duration, String>,
-    /// What is wrong with the builder's keys, which are needed from Gloas on.
+    /// Set if one of the public keys in the builder's list entry is not an active builder's key on chain, or if the keys could not be
+    /// checked. From Gloas on, these keys identify the builder's bids.
     pub gloas_gap: Option<Gap>,
 }
 

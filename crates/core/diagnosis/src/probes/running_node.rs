@@ -35,7 +35,8 @@ pub struct NodeMetrics {
     pub is_confined: Option<bool>,
     /// The results of the pings to each peer.
     pub pings: BTreeMap<String, Pings>,
-    /// The settings of `--builder-api` that occur in the cluster.
+    /// Whether `--builder-api` is on, with one entry for each cluster node that the metrics cover. The entries do not say which node they
+    /// belong to.
     pub builder_settings: Vec<bool>,
     /// The peers that support only Charon's protocol. `None` if the node itself supports only that protocol.
     pub old_peers: Option<Vec<String>>,

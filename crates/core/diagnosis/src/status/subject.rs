@@ -56,7 +56,7 @@ pub enum Subject {
     Exit,
     /// The disk is filling up.
     Disk,
-    /// A suggestion is waiting for this operator's approval.
+    /// A suggested cluster change, such as an exit or a new operator, is waiting for this operator's approval.
     Approval,
     /// A backup is due.
     Backup,
@@ -106,7 +106,8 @@ pub enum Subject {
     Unknown,
 }
 
-/// Every subject with its name.
+/// Returns every subject that a finding can have, with its external name. Variants that carry an index, such as that of a peer or beacon
+/// node, are built with `position`. The names do not depend on it.
 fn names(position: usize) -> [(Subject, &'static str); 67] {
     [
         (Subject::Brake, "brake"),

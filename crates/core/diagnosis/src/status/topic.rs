@@ -24,7 +24,7 @@ pub enum Topic {
 }
 
 impl Topic {
-    /// The row's label.
+    /// Returns the label of this topic's row in the output of `phalanx check`.
     pub fn label(self) -> &'static str {
         match self {
             Topic::Node => "Node",

@@ -31,7 +31,8 @@ pub struct Verdict {
     pub is_working: Option<bool>,
     /// Whether the validators are earning, with or without this node. `None` if the node does not know, and up to release 0.7.0.
     pub is_earning: Option<bool>,
-    /// Whether this node can sign the next duty. `None` up to release 0.7.0.
+    /// Whether this node can sign the next duty. `None` if the status comes from a node that runs release 0.7.0 or earlier, which does not
+    /// send this field.
     pub can_sign: Option<bool>,
     /// How many more node failures the cluster can tolerate.
     pub margin: Margin,
@@ -132,8 +133,8 @@ pub struct Finding {
     /// The row of `phalanx check` that shows the finding.
     #[serde(skip)]
     pub topic: Topic,
-    /// A short status text that `phalanx check` shows in this finding's row when the row has no problem. Empty if there is nothing worth
-    /// mentioning.
+    /// A short summary for `phalanx check`, such as `3 of 3 connected`. Checks that pass produce findings too, and the row for `topic`
+    /// shows their summaries if it has no warning or failure. Empty if there is nothing worth mentioning.
     #[serde(skip)]
     pub brief: String,
 }
@@ -196,7 +197,7 @@ pub enum Level {
     /// A warning. Unknown levels from other releases are also read as warnings.
     #[default]
     Poor,
-    /// A failure that raises an alarm.
+    /// A failure, the most severe level. `phalanx check` shows it as `FAIL` and exits with an error.
     Wrong,
 }
 

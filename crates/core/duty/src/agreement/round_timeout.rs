@@ -14,7 +14,8 @@ pub(crate) struct RoundTimeout {
     /// Once set, this stays set for the instance, even if a Charon-only peer appears. Deadlines are absolute, so after skipped rounds the
     /// current round's deadline is far away. A peer could otherwise make the cluster wait that long, just by claiming to be Charon-only.
     pub(crate) is_on: bool,
-    /// When to check again whether the timeout has expired.
+    /// When this node will give up on the current round and ask its peers to skip it. The deadline is recomputed before the node acts on
+    /// it, because a new round or proposal restarts the timeout.
     pub(crate) check_at: Option<Time>,
     /// The current round and its proposal, and when this node first saw that combination.
     progress: Option<((Round, Option<Hash>), Time)>,

@@ -5,8 +5,9 @@ use qbft::{Extra, LeaderOrder, Role, Round, Time, Timer};
 use crate::window::Window;
 use crate::{Duty, DutyKind};
 
-/// How long beacon nodes are given to converge, per consensus leader. For at least f + 1 times this long, validation does not tolerate
-/// differences between beacon nodes.
+/// The minimum length of strict validation, per leader. For at least f + 1 times this long from the start of consensus, a node rejects
+/// values that conflict with its own beacon node's view. That gives lagging beacon nodes time to catch up before such differences are
+/// tolerated.
 const GRACE_PERIOD_MS: u64 = 1_000;
 
 /// The consensus configuration: who leads each round, when rounds end, and how values are sent between nodes.
@@ -70,10 +71,11 @@ pub(super) fn strict_until(config: &qbft::Config) -> Time {
     config.timer.deadline(Round::new(strict_rounds(config)).unwrap_or(Round::FIRST), false)
 }
 
-/// Returns the minimum time that a leader needs for a fair chance to propose, counted from when a quorum enters its round.
+/// Returns how much of a round must be left, when a quorum enters it, for its leader to count as having had a chance to propose. Validation
+/// may be relaxed after f + 1 such leaders.
 ///
-/// This is slightly less than half a round. A proposal doubles its round's timer, which uses up the time of the following rounds, so their
-/// leaders get no chance. The first round with any time left has at least half a round, and must count.
+/// This is slightly less than half a round. Deadlines are absolute, so when a proposal doubles its round's timer, the following rounds
+/// expire before they start. The first round with any time left has at least half a round, and its leader must be counted.
 pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
     i64::from(config.timer.round_ms) * 2 / 5
 }

@@ -292,7 +292,11 @@ impl LocalBeaconNodes {
         self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect()
     }
 
-    /// The epoch's checkpoints, if this node's own beacon nodes confirm any.
+    /// Returns the epoch's source and target checkpoints that win the vote among this node's own beacon nodes. `now` determines which
+    /// beacon nodes have responded recently enough to vote.
+    ///
+    /// Returns `None` if none has voted, if a pending response could still change the winner, or if fewer beacon nodes agree than the
+    /// configured quorum.
     pub(crate) fn confirmed(&self, epoch: Epoch, now: Time) -> Option<Checkpoints> {
         elect(&self.checkpoint_ballots(epoch, now), self.rules.quorum)
     }
@@ -355,7 +359,8 @@ impl LocalBeaconNodes {
         lag(self.head_slot(id), newest) >= BEHIND_SLOTS && !self.has_own_branch(id, now)
     }
 
-    /// Returns the highest head slot among the trusted beacon nodes.
+    /// Returns the highest head slot among the local beacon nodes, ignoring slots in the future. Beacon nodes that `is_believed` rejects,
+    /// for being unreliable or on another fork, are left out.
     fn best_slot(&self, now: Time) -> Option<Slot> {
         let believed = self.ids().filter(|id| self.is_believed(*id));
         believed.filter_map(|id| self.head_slot(id)).filter(|slot| *slot <= self.window.slot_at(now)).max()

@@ -256,7 +256,10 @@ impl Engine {
     }
 
     /// Returns the source and target checkpoints that this node may propose and vote for in the slot's epoch. `None` unless they have won
-    /// the vote among the local beacon nodes, and satisfy the two-client rule if that is enabled.
+    /// the vote among the local beacon nodes.
+    ///
+    /// If `two_clients` is set, two different consensus clients and two different execution clients in the cluster must also have reported
+    /// them.
     pub(super) fn confirmed_checkpoints(&mut self, slot: Slot) -> Option<Checkpoints> {
         let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(slot), self.now)?;
         if self.config.beacon_nodes.two_clients {

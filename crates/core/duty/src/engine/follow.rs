@@ -10,7 +10,8 @@ use crate::agreement::ValueStatus;
 use crate::timers::take_if_due;
 use crate::{Duty, Output, Value};
 
-/// How long to wait for COMMITs after a peer's signatures have arrived. COMMITs are preferred, because they can be passed on as a proof.
+/// How long to wait for a quorum of COMMITs after a peer's partial signatures have arrived. After that, this node tries to infer the
+/// decided value from the partial signatures. Deciding by COMMITs is better, because they can be passed on to other peers as a proof.
 const GRACE_MS: i64 = 250;
 
 impl Engine {
@@ -30,9 +31,11 @@ impl Engine {
         }
     }
 
-    /// Infers the decision from partial signatures. Returns a value if every message that it requires has been signed by f + 1 peers. At
-    /// least one of those peers is honest, and signs only what it has decided. The signatures need not be verified, since each arrived over
-    /// its peer's own connection.
+    /// Infers the decided value from the peers' partial signatures. Each candidate value determines which messages the validators have to
+    /// sign. Returns a candidate's hash if each of its messages has been signed by f + 1 peers.
+    ///
+    /// At least one of those peers is honest, and signs only what it has decided. The signatures need not be verified, since each arrived
+    /// over its peer's own connection.
     fn decided_by_peers(&self, duty: Duty) -> Option<Hash> {
         let state = self.duties.get(&duty)?;
         let agreement = state.agreement.as_deref()?;

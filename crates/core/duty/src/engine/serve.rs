@@ -143,7 +143,8 @@ impl Engine {
         }
     }
 
-    /// Responds to the requests held for the duty, once the duty is decided and no permit is pending.
+    /// Responds to the validator client's pending requests for the duty's data. Does nothing until the duty is decided and any slashing
+    /// protection check of the decided value has finished.
     pub(super) fn respond_to_held_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if !self.can_be_served(duty) {
             return;

@@ -61,7 +61,8 @@ impl Engine {
         }
     }
 
-    /// Reapplies the fast protocol's rules to the running consensus instances after a change in peer availability.
+    /// Rechecks each running consensus instance after a change in peer availability. Under the fast protocol, this node may now vote for
+    /// its own value in round 1 without a leader, switch round timers, or ask to skip a round whose leader is unavailable.
     pub(super) fn handle_presence_change(&mut self, out: &mut Vec<Output>) {
         for duty in self.duties.waiting(DutyState::is_agreeing) {
             self.apply_fast_rules(duty, out);
@@ -79,7 +80,8 @@ impl Engine {
         }
     }
 
-    /// Broadcasts this node's status once a second, and emits an event if the cluster's protocol has changed.
+    /// Broadcasts this node's status once a second. Also emits `EngineEvent::Protocol` if there is a change in which peers support only
+    /// Charon's consensus protocol, or in which nodes cannot sign blinded blocks.
     pub(super) fn broadcast_status_if_due(&mut self, out: &mut Vec<Output>) {
         let now = self.now;
         if !take_if_due(&mut self.announced.next_at, now) {

@@ -188,8 +188,10 @@ impl Trust {
         Some(recording_since.max(linked_since))
     }
 
-    /// Notes that another process of this node may have been signing until now. The cap on a single peer's claim is then recomputed, so
-    /// that it covers that process's signatures.
+    /// Notes that another process of this node may have been signing until now.
+    ///
+    /// One peer's report of this node's signatures can raise the slashing ledger's lower bounds only as far as an earlier process could
+    /// have signed. That limit is then recomputed, so that it covers the other process's signatures too.
     pub(crate) fn note_other_process(&mut self) {
         // The next `take_floors` replaces `None` with the current time.
         self.earlier_processes_ended_by = None;
@@ -403,8 +405,11 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the latest time at which this node's previous process may still have been signing. This is `assumed_process_end`, moved
-    /// later if necessary in case the local clock was behind at startup.
+    /// Returns the latest time at which this node's previous process may still have been signing, or `None` if that cannot be bounded yet.
+    ///
+    /// The estimate comes from `assumed_process_end`, and is normally the start of the rollback check. The local clock may have been behind
+    /// then, so the result is no earlier than one slot before `clock_confirmed_at`. That adjustment ends two epochs after the estimate,
+    /// when the previous process's duties have expired.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
         // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was behind at startup.
@@ -530,7 +535,8 @@ impl Trust {
         Found { behind, claimants }
     }
 
-    /// Returns the next time at which the check must run even if no input arrives.
+    /// Returns the next time at which the rollback check must run even if no input arrives: to retry a write to the slashing ledger, or to
+    /// reassess whether the ledger can be trusted.
     pub(crate) fn deadline(&self, now: Time, window: &Window) -> Option<Time> {
         let retry_at = match self.floor_write {
             FloorWrite::Due(at) if at > now => Some(at),

@@ -40,8 +40,9 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) has_own_block_failed: bool,
     /// The payload that the block's parent committed to, if a local beacon node has reported it (Gloas).
     pub(crate) parents_payload: Option<HeadPayload>,
-    /// Whether f + 1 nodes support the block, or the relaxed validation rules apply. Either way, an honest node probably sees the chain
-    /// differently. This node then tolerates a block that skips another block or pays too little, rather than miss the proposal.
+    /// True if f + 1 nodes have proposed or voted for the block, or if consensus has gone undecided for so long that `is_late` is set.
+    /// Either way, an honest node probably sees the chain differently. This node then tolerates a block that skips another block or pays
+    /// too little, rather than miss the proposal.
     pub(crate) is_lenient: bool,
     /// Whether consensus has gone undecided for so long, in both time and rounds, that validation is relaxed. This node then does not check
     /// which payload the block builds on.
@@ -56,7 +57,7 @@ pub(crate) struct ProposerView<'a> {
 /// The block that this node would propose in place of the leader's.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Alternative {
-    /// The local beacon node may still build a block in time.
+    /// The local beacon node has not built its own block yet, but may still do so in time for a comparison with the leader's block.
     Awaited,
     /// The local beacon node did not build a block in time.
     Missing,
@@ -133,12 +134,14 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     }
 }
 
-/// Whether this node validates the block's payment itself, instead of following the peers that have accepted the block. Always true unless
-/// `view.is_lenient` is set.
+/// Whether this node checks for itself that the leader's block pays enough, instead of following the peers that have accepted the block.
 ///
-/// With `view.is_lenient`, true only for a builder's bid in the first round, and only if this node can evaluate the bid or
-/// `view.is_seconded` is unset. A low bid is the only way for a dishonest leader to profit. One honest node without a good block of its own
-/// would accept that bid, and the others must not just follow that node.
+/// Normally true. Once f + 1 nodes have backed the block or consensus is overdue (`view.is_lenient`), true only for a block with a
+/// builder's bid in the first round. A low bid is the only way for a dishonest leader to profit. An honest node without a good block of its
+/// own would accept that bid, so its vote does not show that the bid is fair.
+///
+/// But a node that cannot evaluate the bid, because it is nonzero and there is no local block to compare it with, does follow f + 1 backers
+/// (`view.is_seconded`).
 fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;

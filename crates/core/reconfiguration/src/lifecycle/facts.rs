@@ -29,7 +29,8 @@ pub struct Facts<'a> {
     pub proposals: &'a BTreeSet<eth::Slot>,
     /// The slashed validators that the engine knows of. The engine halts signing because of them.
     pub slashed: &'a BTreeSet<ValidatorIndex>,
-    /// The last epoch in which this operator's key shares sign. `None` unless the operator is being removed.
+    /// If a completed cluster change has removed this node's operator: the last epoch in which this node may sign before it leaves the
+    /// cluster.
     pub leaves_after: Option<Epoch>,
 }
 
@@ -70,7 +71,8 @@ pub struct StoredBrake {
 /// A snapshot of the node's data directory, from which `Lifecycle::step` decides on actions such as switching to a new cluster lock.
 #[derive(Clone, Debug)]
 pub struct Disk {
-    /// The node state, derived from the marker files.
+    /// What the marker files in the data directory record: where the slashing ledger came from, whether a doppelganger check is under way,
+    /// and how far a cluster change has progressed.
     pub node_state: NodeState,
     /// The cluster lock to which the node will switch. `None` if there is no such lock, or if it cannot be read.
     pub next: Option<Next>,
@@ -82,7 +84,8 @@ pub struct Disk {
     pub confirmed_at: Option<u64>,
     /// Whether the latest backup has all key shares of the current lock.
     pub has_backup: bool,
-    /// For each set of old key shares, the last epoch in which it could sign, if that epoch is known.
+    /// One entry for each set of key shares from an earlier cluster lock that is still on disk. Each holds the last epoch in which that set
+    /// was allowed to sign, or `None` if that is unknown.
     pub old_shares: Vec<Option<Epoch>>,
     /// The public recovery keys of the node's backups. The copies of its key shares that peers store (share bundles) are encrypted to these
     /// keys.

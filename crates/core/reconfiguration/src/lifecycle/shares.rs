@@ -16,7 +16,8 @@ use crate::replacement::ReplacementProofs;
 /// for about two epochs. A normal ceremony takes only seconds.
 const WARNING_EPOCHS: u64 = dkg::NOTICE_EPOCHS - 2;
 
-/// The state of a node's key shares. The epoch in a variant is the last epoch in which the shares may sign.
+/// Whether the key shares of a node's current cluster lock are valid, about to expire, or already replaced. The epoch in a variant is their
+/// expiry: they may sign up to and including that epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SharesState {
     /// The shares are valid, and are not known to expire.
@@ -128,7 +129,7 @@ impl SharesState {
         SharesState::Current
     }
 
-    /// Returns the last epoch in which the shares sign, if it is known.
+    /// Returns the last epoch in which this node's current key shares may sign, or `None` if they have no known expiry.
     pub fn last_epoch(&self) -> Option<Epoch> {
         match *self {
             SharesState::Current | SharesState::Contradicted(_) => None,

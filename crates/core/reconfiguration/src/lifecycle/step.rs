@@ -102,7 +102,8 @@ pub struct Findings {
 /// What a node waits for before or after a ceremony.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// The last epoch in which the old key shares sign. The new shares sign from the next epoch.
+    /// The node has new key shares, and is waiting to switch to them. The current shares sign up to and including this epoch, and the new
+    /// ones from the next epoch.
     Handover(Epoch),
     /// The nodes take turns to restart with a lock that adds validators. This node's turn is in this slot.
     Turn(Slot),

@@ -58,7 +58,8 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Durably stores the last epoch in which the key shares may sign, in place of any earlier one.
+    /// Durably stores the last epoch in which this node's key shares may sign before new shares take over. Overwrites any stored value
+    /// without comparing the two.
     fn store_handover(&mut self, handover: Handover) -> Result<(), Error> {
         self.write(&Batch { handover: Some(HandoverChange::Promised(handover)), ..Batch::default() })?;
         self.handover = Some(handover);

@@ -33,7 +33,7 @@ pub struct SyncReport {
 /// A peer's acknowledgement of a `SyncReport`.
 #[derive(Clone, PartialEq, Message)]
 pub struct SyncResponse {
-    /// The timestamp of the report that is being acknowledged.
+    /// The timestamp of the `SyncReport` being acknowledged, which is the message in which a node reports its current ceremony step.
     #[prost(message, optional, tag = "1")]
     pub sync_timestamp: Option<Timestamp>,
     /// An error message, or empty on success.

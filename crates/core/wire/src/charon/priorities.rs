@@ -152,7 +152,7 @@ impl Codec {
     }
 }
 
-/// Decodes the priorities of one peer. Their signature is not verified.
+/// Decodes one peer's ranked lists of supported versions, protocols and block types. Does not verify the peer's signature.
 pub(crate) fn read(bytes: &[u8]) -> Result<SignedPriorities, Reject> {
     if bytes.len() > MAX_PRIORITY_BYTES {
         return Err(Reject::Malformed("preferences: they are too long"));

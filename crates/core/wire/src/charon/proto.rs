@@ -145,7 +145,7 @@ pub(crate) struct PeerPriorities {
     pub(crate) signature: Vec<u8>,
 }
 
-/// A peer's priorities for one topic.
+/// A peer's ranked options for one negotiated setting (a *topic*), such as the versions or protocols that it supports.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PeerTopic {
     #[prost(message, optional, tag = "1")]
@@ -169,12 +169,12 @@ pub(crate) struct CommonResult {
 pub(crate) struct CommonTopic {
     #[prost(message, optional, tag = "1")]
     pub(crate) topic: Option<Wrapped>,
-    /// The scored priorities, highest score first.
+    /// The options that enough peers support, such as protocol IDs, ordered by the peers' combined preference, most preferred first.
     #[prost(message, repeated, tag = "2")]
     pub(crate) priorities: Vec<ScoredPriority>,
 }
 
-/// A priority with the sum of its scores.
+/// A negotiated option, such as a protocol ID, with its total score. Each peer that lists the option adds points, more for a higher rank.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ScoredPriority {
     #[prost(message, optional, tag = "1")]

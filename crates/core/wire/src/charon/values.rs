@@ -140,8 +140,8 @@ fn decode_entries<T>(
     set.iter().map(|(key, bytes)| Ok((group_key(key)?, decode(bytes)?))).collect()
 }
 
-/// Reads a set's entries into a map by key. Any other field is rejected, because it means that the message has a different type or a newer
-/// version.
+/// Decodes a consensus value, which is a protobuf map from validator public key to encoded duty data. The map is field 1. Any other field
+/// is rejected, because it means that the message has a different type or a newer version.
 fn read_set(set: &[u8]) -> Result<BTreeMap<&[u8], &[u8]>, Reject> {
     let mut entries = BTreeMap::new();
     for field in Fields::of(set) {

@@ -219,7 +219,11 @@ impl Client {
         builders.iter().find(|builder| builder.block == block).map(|builder| builder.url.clone())
     }
 
-    /// Retries until this endpoint has the block, an authoritative endpoint has accepted it, or the duty is over.
+    /// Publishes to one endpoint, retrying until it has the block or the duty is over.
+    ///
+    /// Retries also stop once another endpoint has the block. If this endpoint is authoritative and reachable on the right chain, only
+    /// another authoritative endpoint counts. Authoritative endpoints are the preferred beacon nodes that have the chain head, or all
+    /// preferred ones if none has it.
     async fn publish_until_accepted(
         &self,
         endpoint: &Arc<Endpoint>,

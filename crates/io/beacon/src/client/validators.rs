@@ -24,7 +24,7 @@ const IDS_PER_POST: usize = 4_096;
 /// The minimum timeout for fetching a validator list in the background. A beacon node may have to load a whole state to serve it.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A list of validators with all fields of its envelope.
+/// A Beacon API response that lists validators. Top-level fields other than `data`, such as `execution_optimistic`, are preserved.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ValidatorList<E> {
     pub(crate) data: Vec<E>,

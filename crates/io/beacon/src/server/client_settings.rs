@@ -50,8 +50,10 @@ pub(crate) async fn register<B: Backend>(
     Ok(StatusCode::OK)
 }
 
-/// Reads a list and decodes it on a blocking thread. Clients send these lists for all validators at the start of an epoch, so decoding them
-/// must not delay the duties.
+/// Reads a validator client's list of fee recipients or builder registrations from the request body. Returns `None` if the list is
+/// malformed or exceeds `LIST_BODY_MAX`.
+///
+/// Clients send these lists for all validators at the start of an epoch, so decoding runs on a blocking thread to avoid delaying duties.
 async fn read<B: Backend, T: Send + 'static>(
     app: &App<B>,
     kind: Kind<T>,

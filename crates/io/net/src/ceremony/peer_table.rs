@@ -40,7 +40,8 @@ pub(crate) struct PeerState {
 }
 
 impl PeerState {
-    /// Returns the session IDs of the inbound and outbound sync streams, or `None` if the peer has not joined.
+    /// Returns the IDs of the inbound and outbound streams on which the peer and this node report their ceremony steps to each other.
+    /// Returns `None` if either is missing, which means that the peer has not joined.
     pub(crate) fn session(&self) -> Option<(u64, u64)> {
         self.reports.zip(self.responses)
     }

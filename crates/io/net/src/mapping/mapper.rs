@@ -17,7 +17,8 @@ use crate::address::{Transport, is_public_ip};
 
 /// How often the node checks that its mapping still exists. A router forgets it on restart, and the ISP may change the public address.
 const CHECK: Duration = Duration::from_secs(20);
-/// The initial and maximum backoff while no router maps the port. After a power cut, the router may start later than the node.
+/// The initial retry delay while no router maps the port, and the minimum interval between checks of an existing mapping. Retries back off
+/// up to `MAX_BACKOFF`. They are needed because the router may start later than the node after a power cut.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 

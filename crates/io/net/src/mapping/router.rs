@@ -57,7 +57,8 @@ impl Router {
         }
     }
 
-    /// Returns true for NAT-PMP and PCP, which expose only one WAN connection.
+    /// Returns true for NAT-PMP and PCP, which expose only one of the router's internet uplinks. UPnP may offer several, so another one can
+    /// be tried if a mapping gets a private external address.
     pub(super) fn has_one_connection(&self) -> bool {
         matches!(self.protocol, Protocol::Pmp(_))
     }

@@ -1,4 +1,5 @@
-//! The part of the [`Driver`] that handles a peer's identify message: its purpose, its addresses, and whether it acts as a relay.
+//! The part of the [`Driver`] that handles libp2p identify messages. They show what the peer is running (such as a cluster node or a key
+//! ceremony), its addresses, and whether it acts as a relay.
 
 use std::time::Duration;
 

@@ -62,7 +62,8 @@ pub(super) struct Link {
     /// True once the peer's identify message has shown that the remote host has a compatible `Purpose`. For example, both hosts run the
     /// same cluster, or both run a key ceremony.
     pub(super) is_identified: bool,
-    /// True if messages to the peer may be in flight on this connection. Only messages sent under the peer's current session number count.
+    /// True if messages to the peer may be in flight on this connection. When the peer reconnects or a connection stalls, senders retry
+    /// their messages, and this flag is cleared on all connections but the one now in use.
     is_used: bool,
 }
 

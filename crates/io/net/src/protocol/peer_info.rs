@@ -169,7 +169,8 @@ impl PeerInfoClient {
         }
     }
 
-    /// Requests the peer's information once, and reports it to the node and the metrics. Returns true if the peer responded.
+    /// Requests the peer's information once, emits it as a `PeerInfo` event, and updates the metrics. `shown` holds the information that
+    /// the metrics currently show, and is replaced by the response. Returns true if the peer responded.
     async fn query(&self, shown: &mut Option<PeerInfo>) -> bool {
         let Requester { peer, event_queues, .. } = &self.requester;
         let begun = Instant::now();

@@ -16,7 +16,8 @@ pub(crate) struct Arrivals {
     pub(crate) newest_stream: Instant,
 }
 
-/// The arrivals on each connection since the driver last polled.
+/// For each connection that has received messages since the swarm driver last polled, when the latest one arrived and when the newest
+/// stream that carried one was opened.
 #[derive(Clone, Default)]
 pub(crate) struct Traffic(Arc<Mutex<BTreeMap<ConnectionId, Arrivals>>>);
 

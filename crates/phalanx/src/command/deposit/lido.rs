@@ -9,7 +9,7 @@ use eth::DepositData;
 
 /// The missing deposits, split into those that the user makes and those that Lido makes.
 pub(super) struct Split {
-    /// The advice for the validators that do not withdraw to a Lido vault.
+    /// The missing deposits that the user has to make, which are those of the validators that do not withdraw to a Lido vault.
     pub(super) own: Advice,
     /// How many Lido validators have no deposit yet. Their keys have to be uploaded to Lido.
     pub(super) to_upload: usize,

@@ -185,8 +185,9 @@ pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Recei
     receiver
 }
 
-/// Returns the operator's decision, from the flags or from a prompt. Returns `None` if there is nobody to prompt, or if `--accept-terms`
-/// does not match.
+/// Returns whether the operator accepts the cluster configuration, based on the flags or a prompt. `names` are the values that
+/// `--accept-terms` may match: any configuration hashes, then the verification code. Returns `None` if that flag matches none of them, or
+/// if there is nobody to prompt.
 fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     match consent {
         Consent::OwnMachines => return Some(true),

@@ -1,7 +1,7 @@
 //! An internal environment variable that makes `phalanx up` exit after a given setup step. `phalanx fleet join` sets it when it runs
 //! `phalanx up` for each cluster.
 
-/// The environment variable that selects an [`Until`] value.
+/// The internal environment variable that makes `phalanx up` exit after the setup step that it names. See [`Until`] for the steps.
 pub(in crate::command) const VARIABLE: &str = "_PHALANX_UP_UNTIL";
 
 /// The marker in the output of `phalanx up` that separates the cluster parameters from the verification code.

@@ -33,7 +33,9 @@ impl Fleet {
         self.admit_preferring(name, None)
     }
 
-    /// Like `admit`, but tries `previous`, the ports that the cluster had on another machine, before searching for free ones.
+    /// Returns a cluster's ports, assigning and saving them if the cluster is new to the fleet. A new cluster gets the first ports that no
+    /// other cluster has taken, in this order: those in its node's own settings, `previous` (the ports it had on another machine), then any
+    /// that are free on this machine.
     pub(crate) fn admit_preferring(&self, name: &str, previous: Option<Ports>) -> anyhow::Result<Ports> {
         let _claim = self.claim()?;
         let mut all = self.ports()?;

@@ -23,8 +23,8 @@ pub(in crate::settings) const MARK: &str = " # migrated: ";
 /// settings that depend on it.
 const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
 
-/// Settings that the upgrade from 0.7.0 may have written into `phalanx.toml`, and that are ignored if a flag on the command line
-/// contradicts them.
+/// Settings that the upgrade from 0.7.0 may have written into `phalanx.toml`, and that a different command-line flag cancels.
+/// `--validator-api-address` cancels `no-validator-api`, and `--confine=false` cancels `require-confinement`.
 const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 
 /// A setting that the upgrade from 0.7.0 wrote into `phalanx.toml`. It applies only if the settings that it depends on are unchanged, so it
@@ -53,7 +53,8 @@ impl Line<'_> {
 }
 
 impl Settings {
-    /// Formats a flag as a migrated line for `phalanx.toml`, with its checksum comment.
+    /// Formats a flag that release 0.7.0 remembered as a line for `phalanx.toml`. A trailing comment holds checksums of the value and of
+    /// the settings that it depends on, so that later changes to either can be detected.
     pub(super) fn migrated_line(&self, name: &str, value: &str) -> String {
         let mut checksums = vec![checksum(name, value)];
         checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
@@ -82,8 +83,9 @@ impl Settings {
         }
     }
 
-    /// Applies the held-back settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, except those that a change to another setting
-    /// has made outdated.
+    /// Applies the settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, and that `defer_migrated_lines` set aside until the
+    /// other sources were read. Skips a setting with a warning if one that it depends on has changed, or if the command line contradicts
+    /// it.
     ///
     /// The migrated beacon node list is never applied. It only records which servers may receive `beacon-node-headers`.
     pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {

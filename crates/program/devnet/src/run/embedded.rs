@@ -36,7 +36,8 @@ const HEADSTART_ROUND_TRIPS: u64 = 30;
 /// slowly.
 const VALIDATORS_A_SECOND: u64 = 400;
 
-/// The embedded chain of a devnet run, plus the expected duties that the chain cannot derive itself.
+/// The embedded chain of a devnet run. Also tracks the duties that the cluster should perform but that the chain cannot predict, such as
+/// requested exits and sync committee aggregations.
 pub(super) struct Embedded {
     chain: Chain,
     /// The beacon nodes of each node.

@@ -26,7 +26,8 @@ use crate::Error;
 /// The receive buffer size for the TCP proxies that simulate network links. The system's default buffer would absorb megabytes at once, so
 /// a node would appear to send them instantly.
 const SOCKET_BYTES: u32 = 128 << 10;
-/// The maximum number of chunks in flight in one direction of a connection. This is more than the longest delay requires.
+/// The maximum number of data chunks that a proxy holds back to simulate latency, per direction of a connection. This is more than the
+/// highest simulated latency requires.
 const TURNS_ON_THE_WAY: usize = 1024;
 /// The source address of the proxies' outgoing connections. Nothing listens on this loopback address. So if a node dials the address that
 /// it observes for a peer, the dial fails instead of bypassing the simulated link.

@@ -91,7 +91,8 @@ impl ObservedChain {
         }
     }
 
-    /// Fetches the data for a slot that just ended, which will not be available later.
+    /// On a real chain, fetches the block of a slot that just ended, the duties of its epoch and the current finality checkpoints. Does
+    /// nothing on the embedded chain.
     pub(super) async fn observe(&mut self, slot: Slot) {
         if let ObservedChain::Remote(remote) = self {
             remote.observe(slot).await;

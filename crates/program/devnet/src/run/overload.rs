@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use eth::Slot;
 
-/// A slot counts as overloaded if a delay exceeds the slot duration divided by this number.
+/// The machine counts as overloaded in a slot if a CPU scheduling delay of the nodes or the devnet exceeds the slot duration divided by
+/// this number.
 const TOLERATED_PART: u32 = 4;
 /// The slot duration of real chains, in milliseconds. After an overloaded run, the devnet suggests longer slots, up to this duration. But
 /// it always suggests at least twice the current duration, even if that exceeds this limit.
@@ -27,7 +28,8 @@ impl Delay {
         self.waited.max(self.late)
     }
 
-    /// Returns true if this delay makes a slot of `slot_ms` count as overloaded.
+    /// Returns true if the nodes' wait for a CPU, or the devnet's late wake-up, exceeds `slot_ms / TOLERATED_PART`. The machine then counts
+    /// as too busy in that slot.
     pub(super) fn overloads(self, slot_ms: u64) -> bool {
         self.longest() > Duration::from_millis(slot_ms) / TOLERATED_PART
     }

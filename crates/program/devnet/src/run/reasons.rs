@@ -113,7 +113,7 @@ pub(super) fn words(missed: &Missed, why: &str) -> String {
     format!("slot {slot}: {kind}{whose} missed: {why}")
 }
 
-/// Collects the reasons from all nodes' logs, skipping unreadable logs.
+/// Collects the reasons for missed duties from all nodes' logs, skipping unreadable logs.
 fn read(nodes: &Nodes) -> Reasons {
     let mut reasons = Reasons::default();
     for node in 0..nodes.count() {

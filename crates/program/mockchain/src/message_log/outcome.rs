@@ -95,7 +95,8 @@ pub struct AggregateOutcome {
     pub aggregated: Option<Aggregated>,
 }
 
-/// The duty of a sync committee member.
+/// The outcome of a sync committee member's duty in one slot: whether its message arrived, and whether the next block included its
+/// signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncMemberOutcome {
     /// The validator.

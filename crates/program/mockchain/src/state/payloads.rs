@@ -43,9 +43,11 @@ impl ReceivedPayload {
         Slot(self.signed.message.payload.slot_number)
     }
 
-    /// Rejects a resubmission of a known payload if it has no blobs, and the receiving beacon node did not build it and so lacks them too.
+    /// Rejects a resubmission of a known payload if it comes without blobs, and the receiving beacon node did not build the payload and so
+    /// has no blobs either.
     ///
-    /// This is not the sender's fault. The sender resubmits a payload if its own beacon node has not seen that payload yet.
+    /// This rejection does not mean that the submitting node misbehaved. A node legitimately resubmits a payload that its own beacon node
+    /// has not seen yet.
     pub(crate) fn check_copy(&self, state: &ChainState) -> Result<(), Rejection> {
         if state.known.contains(self.slot(), &self.fingerprint) {
             self.check_blobs_are_there(state)

@@ -113,7 +113,7 @@ impl ChainState {
         Ok(())
     }
 
-    /// Executes the pending requests that are due at the start of `epoch`.
+    /// Executes the pending consolidations and partial withdrawals (execution layer requests) that are due at the start of `epoch`.
     pub(super) fn grant_requests(&mut self, epoch: Epoch) {
         let mut requests = std::mem::take(&mut self.requests);
         let is_due =

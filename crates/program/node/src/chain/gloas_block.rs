@@ -30,7 +30,8 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) enum Bids {
     Considered,
     Lost,
-    /// Not known yet, because the block request that lists the builders is still pending.
+    /// It is not yet known whether the bids were considered. The fallback request without builders has returned a block, while the request
+    /// with builders is still pending.
     Unknown,
 }
 

@@ -56,8 +56,8 @@ impl Pacer {
         pacer
     }
 
-    /// Returns how far in the past `free_at`, the earliest time for forwarding the next event, may lie. This limits the burst after an idle
-    /// period to `BURST` events.
+    /// Returns the lower bound for `free_at`, the time from which the next event may be forwarded. The bound is `BURST - 1` intervals
+    /// before `now`, which limits the burst after an idle period to `BURST` events.
     fn earliest_free_at(&self, now: Instant) -> Instant {
         now.checked_sub(self.delay * (BURST - 1)).unwrap_or(now)
     }

@@ -97,8 +97,11 @@ impl ChainClient {
         Ok(())
     }
 
-    /// Searches the block in `slot` for published messages that have not been seen on chain yet. The inner error says why the beacon node
-    /// could not provide the data.
+    /// Searches the block in `slot` for the cluster's published blocks, attestations and sync committee messages that have not been seen on
+    /// chain yet.
+    ///
+    /// The outer error says why a request was not sent, such as optional requests being off or paused. The inner error says why the beacon
+    /// node could not provide the data.
     async fn search(&self, slot: Slot, pace: &mut Pace) -> Result<Result<(), String>, Withheld> {
         let block = match pace.request(Effort::Block, Box::pin(self.config.client.contents_at(slot))).await? {
             AtSlot::Block(block) => Some(block),

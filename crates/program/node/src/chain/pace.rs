@@ -23,7 +23,7 @@ const EFFORT_A_SLOT: u32 = 48;
 /// seldom arrives within this time.
 const TOLERATED_NS: i64 = 1_000_000_000;
 
-/// The initial and the maximum backoff, in epochs.
+/// The initial and the maximum number of epochs for which optional beacon node requests pause after a slow response.
 const BACKOFF_EPOCHS: (u64, u64) = (2, 64);
 
 /// The maximum age, in epochs, of a recent beacon state. Such a state is not finalized yet, so a beacon node can serve it without replaying

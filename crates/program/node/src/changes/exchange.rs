@@ -145,10 +145,11 @@ impl Exchange {
         Ok(())
     }
 
-    /// Queries each connected peer whose polling interval has elapsed for the signed messages that this node is missing.
+    /// Polls the connected peers for signed messages about suggested cluster changes, such as approvals, that this node is missing. Skips a
+    /// peer whose polling interval has not elapsed. The interval is shorter if this node has a new message.
     ///
-    /// A query lists this node's messages, so the peer can work out what each side is missing. The interval is shorter if this node has a
-    /// new message.
+    /// A query lists this node's messages, so the peer can work out what each side is missing. It also carries `builders`, this node's
+    /// builder configuration, so the peer can catch up or detect a mismatch.
     pub(super) fn query_if_due(&mut self, pool: &SuggestionPool, builders: BuilderReport) {
         let mut query = Query::of(pool);
         query.builders = Some(builders);

@@ -25,7 +25,8 @@ use super::recovery::RecoveryProtocol;
 use crate::RestartReason;
 use crate::directory_watch::DirectoryWatch;
 
-/// The longest time between two steps of the lifecycle, and between two reads of the data directory while a change is under way.
+/// The polling interval of the state machine that handles key rotation, restores and leaving the cluster. It runs at least this often.
+/// While a cluster change is under way, the data directory is also reread at this interval.
 const TICK: Duration = Duration::from_millis(500);
 
 /// Drives the node lifecycle until the task is aborted. `brake` lists the slashed validators; the engine stops signing if there are any.

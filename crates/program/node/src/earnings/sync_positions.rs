@@ -12,8 +12,8 @@ use eth::ValidatorIndex;
 pub(super) struct NetParticipation(BTreeMap<ValidatorIndex, i64>);
 
 impl NetParticipation {
-    /// Computes the net participation of `members` from a block's sync committee bits. Returns `None` if the number of bits does not match
-    /// the committee size.
+    /// For each of `members`, computes the number of its sync committee positions that signed in a block minus the number that did not.
+    /// Returns `None` if the number of `bits` does not match the committee size.
     pub(super) fn of(
         members: &[ValidatorIndex],
         committee: &[ValidatorIndex],

@@ -37,7 +37,8 @@ pub(crate) struct FeeState {
     read_at: Option<(SystemTime, u64)>,
     /// When the next future-dated registration in `overrides_file` takes effect, in Unix seconds.
     next_due: Option<u64>,
-    /// True if `overrides_file` is unreadable, or contains a change that is being ignored.
+    /// True if the node is ignoring a fee recipient change, because `overrides_file` is unreadable or contains a registration that is
+    /// invalid or dated too far in the future.
     pub(super) ignores_a_change: bool,
     /// The verified registrations that could not be written to `overrides_file` yet, keyed by validator and timestamp.
     unstored: BTreeMap<(GroupKey, u64), SignedValidatorRegistration>,

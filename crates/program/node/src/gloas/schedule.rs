@@ -3,7 +3,7 @@
 use diagnosis::gloas::{Gap, Grade};
 use eth::Slot;
 
-/// The maximum backoff after a failed test, in slots. It is short so that a fix shows up within a minute.
+/// The maximum backoff after a failed Gloas readiness test, in slots. It is short so that a fix shows up within a minute.
 const RETRY_SLOTS: u64 = 4;
 
 /// A component that has passed is only marked unknown after this many consecutive tests without a usable response, so that restarting it
@@ -15,9 +15,9 @@ pub(super) struct Schedule<S> {
     interval: u64,
     due: Slot,
     signs: Option<S>,
-    /// Whether the readiness test has passed since the tested component's cached state, `signs`, last changed.
+    /// Whether the Gloas readiness test has passed since the tested beacon node or signer last changed, as detected by `is_due`.
     has_passed: bool,
-    /// The number of consecutive failed tests.
+    /// The number of consecutive failed Gloas readiness tests.
     failures: u64,
 }
 
@@ -26,8 +26,10 @@ impl<S: PartialEq> Schedule<S> {
         Schedule { interval, due: Slot(0), signs: None, has_passed: false, failures: 0 }
     }
 
-    /// Returns true if the Gloas readiness test should run now. `signs` is the cached state of what is tested, such as a beacon node or
-    /// signer. If `signs` differs from the last call, earlier results are discarded.
+    /// Returns true if the Gloas readiness test should run now.
+    ///
+    /// `signs` is a snapshot of what is already known about the tested component, such as which Gloas API routes a beacon node is missing.
+    /// If it differs from the last call, earlier results are discarded and the test is due immediately.
     pub(super) fn is_due(&mut self, now: Slot, signs: S) -> bool {
         if self.signs.as_ref() != Some(&signs) {
             *self = Schedule { signs: Some(signs), ..Schedule::new(self.interval) };
@@ -35,7 +37,8 @@ impl<S: PartialEq> Schedule<S> {
         now >= self.due
     }
 
-    /// Records a test result and schedules the next run. Returns true if the result should replace the one shown in the status.
+    /// Records the result of a Gloas readiness test and schedules the next run. `gaps` are the problems that the test found, and it passes
+    /// if none is conclusive. Returns true if the result should replace the one shown in the status.
     pub(super) fn accept(&mut self, now: Slot, gaps: &[Gap]) -> bool {
         if gaps.iter().all(Gap::is_inconclusive) {
             self.has_passed = true;

@@ -26,7 +26,8 @@ use crate::error::Failure;
 /// epochs and slot of 100,000 validators takes 20 MB.
 const MAX_BYTES: u32 = 64 << 20;
 
-/// The maximum number of requests that the keeper handles at the same time. A node makes only a few requests per slot.
+/// The maximum number of concurrent requests, such as for signatures, in the process that holds the key shares and the slashing protection
+/// database. A node makes only a few requests per slot.
 const MAX_CONCURRENT_REQUESTS: usize = 256;
 /// The maximum number of messages that wait to be written to the socket.
 const MAX_QUEUED_MESSAGES: usize = 256;

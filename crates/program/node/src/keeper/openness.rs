@@ -35,8 +35,8 @@ pub enum UnconfinedReason {
     /// A key ceremony needs the key shares, which the sandbox would hide. This reason applies from when the operator approves the cluster
     /// change until the node runs with the new cluster lock.
     Ceremony,
-    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. A confined node must never see key
-    /// shares, so this node runs unconfined.
+    /// The node was restored from a backup, and may still have to fetch newer key shares from its peers. The networking process must never
+    /// see key shares while it is sandboxed, so the node runs without the sandbox.
     Recovery,
 }
 
@@ -153,7 +153,8 @@ fn is_special_file(path: &Path) -> bool {
     differs_by_process || path.metadata().is_ok_and(|file| !file.is_file())
 }
 
-/// Whether a confined node may have written files in this directory. Returns true if the marker file cannot be checked.
+/// Whether the node has ever run in the sandbox with this data directory, and so may have written files there from inside the sandbox.
+/// Checks for the `ran-confined` marker file, and returns true if that check fails.
 pub(crate) fn has_run_confined(data: &DataDirectory) -> bool {
     data.path(names::RAN_CONFINED).try_exists().unwrap_or(true)
 }

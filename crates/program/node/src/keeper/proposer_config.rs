@@ -92,7 +92,7 @@ pub(crate) struct Writer {
     lock: Weak<Lock>,
     lock_hash: Root,
     network: eth::Version,
-    /// This operator's position in the lock.
+    /// This operator's index in the cluster lock's operator list.
     position: usize,
     /// The verified registrations that change a validator's fee recipient or gas limit. They stay in effect if their file is lost, which
     /// matches the behaviour of the node's `FeeState`.
@@ -229,8 +229,10 @@ impl Writer {
         }
     }
 
-    /// Builds the proposer settings from the cluster lock and the files on disk. Returns `None` if the lock cannot be read or has been
-    /// replaced, in which case the node is about to restart.
+    /// Builds the validator client's proposer settings from the cluster lock, the fee recipient overrides and the builder list.
+    ///
+    /// Returns `None` if the cluster lock cannot be read, or is no longer the one that the node started with. In the latter case the node
+    /// is about to restart.
     fn load_settings(&mut self, scheduled_gas_limit: Option<u64>) -> Option<Settings> {
         let config = &self.config;
         let reread = || cluster_files::load_lock(config.data.lock()).ok().map(Arc::new);

@@ -8,8 +8,8 @@ use eth::Slot;
 
 use super::Runtime;
 
-/// The logged parts of what the cluster has negotiated in Charon's priority protocol: versions, protocols and block types. Kept to detect
-/// changes.
+/// The last logged result of Charon's priority protocol, in which the nodes negotiate their common versions, protocols and block types. It
+/// is kept so that only changes are logged.
 #[derive(PartialEq, Eq)]
 pub(super) struct Common {
     /// The agreed values for each topic, most preferred first.

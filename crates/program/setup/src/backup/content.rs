@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 /// The latest backup format version that this release reads and writes. Increment it when the set of files changes.
 pub(super) const FORMAT: u64 = 6;
 
-/// The suffix of the marker file for a dropped exit. Format 1 does not have these files.
+/// The suffix of the file that marks a voluntary exit as cancelled by the operator. Backups include these files from format version 2 on.
 const DROPPED: &str = ".dropped";
 
 /// The files of a pending cluster change that are stored next to the ceremony's output directory, rather than inside it. The ceremony's
@@ -76,7 +76,7 @@ pub struct Manifest {
 /// The serialized form of a [`slashing::Handover`]: the ledger's promise to stop signing with the current key shares after an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promise {
-    /// The last epoch in which the key shares sign.
+    /// The last epoch in which the backed-up key shares may sign, before new shares take over.
     pub last_epoch: Epoch,
     pub(super) slots_per_epoch: std::num::NonZeroU64,
 }

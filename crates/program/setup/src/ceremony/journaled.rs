@@ -135,7 +135,8 @@ impl JournaledCeremony {
         self.ceremony.new_shares()
     }
 
-    /// Returns the last epoch in which the old key shares may sign, or `None` if this ceremony replaces no shares.
+    /// For a resharing, returns the last epoch in which the key shares being replaced may sign. Returns `None` if this ceremony replaces no
+    /// shares.
     pub(super) fn last_old_epoch(&self) -> Option<Epoch> {
         self.ceremony.last_old_epoch()
     }

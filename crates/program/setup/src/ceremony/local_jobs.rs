@@ -32,8 +32,8 @@ pub(super) struct LocalJobs {
     options: Options,
     host: Host,
     fees: Arc<FeeHandover>,
-    /// Whether the ceremony aborts if the old key shares would expire too soon. If true, their last epoch is only recorded in the slashing
-    /// protection database if it is more than [`SPARE_EPOCHS`] away.
+    /// Whether operators need advance notice of the old key shares' expiry, as they do when the ceremony runs inside a running node. If
+    /// true, the ceremony aborts instead of recording an expiry that is [`SPARE_EPOCHS`] or fewer epochs away.
     needs_notice: bool,
     /// The running jobs. A job may return an entry to feed back into the ceremony.
     running: JoinSet<Result<Option<JournalEntry>, Error>>,

@@ -41,7 +41,7 @@ struct Shared {
     lock_default_gas_limit: Option<u64>,
 }
 
-/// The possible gas limits for a proposer's preferences.
+/// A validator's registered gas limit, and the gas limit that its Gloas proposer preferences should request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GasLimits {
     /// The gas limit in the validator's registration.

@@ -17,7 +17,8 @@ use tokio::time::timeout;
 /// The maximum size of a request on the control socket.
 const MAX_REQUEST_BYTES: u64 = 16 << 10;
 
-/// The maximum size of a reply. A full page of the ledger is under a megabyte.
+/// The maximum size of a reply on the control socket. The largest reply is one page of a slashing protection export, which is under a
+/// megabyte.
 const MAX_REPLY_BYTES: u64 = 4 << 20;
 
 /// The prefix of the error that a node returns for a request it cannot parse. It is the same in every release.
@@ -42,7 +43,8 @@ pub(super) struct Request {
 pub(super) enum Query {
     /// Reads a page of the ledger. The request's lock hash is ignored, because the client might not know the cluster lock.
     Read(PageRequest),
-    /// Checks, stores or removes the last epoch in which the key shares may sign before new shares replace them.
+    /// A key ceremony's command to check, store or remove the last epoch in which the node's current key shares may sign, before new shares
+    /// replace them.
     #[serde(untagged)]
     Handover(Command),
 }

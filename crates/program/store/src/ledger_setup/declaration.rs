@@ -33,7 +33,8 @@ impl Declaration {
     }
 }
 
-/// Returns the paths to search for a declared signing history: first next to the cluster lock, then next to the ledger.
+/// Returns the paths at which an EIP-3076 signing history may be waiting for the node to import it: first next to the cluster lock, then
+/// next to the ledger.
 pub(super) fn places(data: &DataDirectory) -> Vec<PathBuf> {
     let mut places = vec![data.path(names::SIGNING_HISTORY)];
     if data.ledger().parent() != data.lock().parent() {

@@ -116,7 +116,7 @@ pub(crate) fn write_doppelganger_marker(data: &DataDirectory) -> Result<(), Erro
     directory::replace_file(&data.path(names::KEYS_WATCHED), b"", 0o644)
 }
 
-/// Deletes the marker of the doppelganger check, if there is one.
+/// Ends the doppelganger check by deleting the marker file that makes a restarted node resume it. Does nothing if there is no marker.
 ///
 /// # Errors
 /// The marker cannot be deleted.

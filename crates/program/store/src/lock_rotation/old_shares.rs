@@ -29,7 +29,7 @@ const LOG_TARGET: &str = "store::lock_rotation::former";
 pub struct OldShares {
     /// The directory of the keystores.
     pub keystores: PathBuf,
-    /// The last epoch in which the key shares could sign, if it is recorded.
+    /// The last epoch in which these archived keystores were allowed to sign, or `None` if the archive has no readable record of it.
     pub last_epoch: Option<Epoch>,
 }
 

@@ -7,7 +7,7 @@ use qbft::Time;
 pub(super) enum FloorWrite {
     /// The floors stored in the ledger are up to date, so no write is needed.
     Done,
-    /// A write is scheduled to start at this time.
+    /// A write that raises the slashing ledger's lower bounds for signing is scheduled to start at this time.
     Due(Time),
     /// A write is in progress.
     UnderWay,

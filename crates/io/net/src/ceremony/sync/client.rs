@@ -20,7 +20,7 @@ use crate::streams::{Control, OpenError};
 
 /// Interval between sync reports while nothing changes.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout for the response to a sync report.
+/// Timeout for sending this node's current ceremony step to a peer and receiving the response.
 const TIMEOUT: Duration = Duration::from_secs(7);
 /// Delay before the next report to a peer that is in a different ceremony or in none.
 const REFUSED_DELAY: Duration = Duration::from_secs(1);
@@ -43,7 +43,8 @@ pub(crate) struct SyncClient {
     pub(crate) status: watch::Receiver<LocalStatus>,
     pub(crate) peers: PeerTable,
     pub(crate) shutdown: CancellationToken,
-    /// The step that was reported last.
+    /// The ceremony step that this node last reported to the peer. It advances by at most one per report, because Charon aborts if a step
+    /// is skipped.
     pub(crate) reported: u64,
 }
 
@@ -70,7 +71,8 @@ impl SyncClient {
         }
     }
 
-    /// Sends reports on a connection until one fails. Returns the delay before the next attempt.
+    /// Keeps reporting this node's ceremony step to the peer until the stream fails or the peer responds with an error. Returns the delay
+    /// before the next attempt. Never completes if `connection` is `None`, meaning that the peer is disconnected.
     async fn report_on(&mut self, connection: Option<u64>) -> Duration {
         if connection.is_none() {
             return std::future::pending().await;

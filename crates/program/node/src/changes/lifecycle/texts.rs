@@ -56,7 +56,8 @@ pub(super) struct Texts {
     waiting: Option<Waiting>,
     /// The log messages from the previous lifecycle step, kept so that they are not logged again.
     previous_messages: BTreeSet<String>,
-    /// The messages logged or repeated in the current run of `Lifecycle::step`. In the next run they become `previous_messages`.
+    /// The messages produced in the current run of `Lifecycle::step`, including duplicates of the previous run that were not logged again.
+    /// In the next run they become `previous_messages`.
     current_messages: BTreeSet<String>,
     remind_at: Option<Instant>,
     started: Instant,

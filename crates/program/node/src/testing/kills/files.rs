@@ -107,7 +107,8 @@ pub(super) fn read_ledger(scene: &Scene) -> u8 {
     vote.map_or(0, |vote| small(vote.target.0))
 }
 
-/// Opens the fee state. Each change simulates a registration from a peer, in which every byte of the fee recipient is the change's number.
+/// Loads the fee recipient state, and returns a closure that writes to it. Each call simulates a builder registration from a peer, in which
+/// every byte of the fee recipient is the sequence number passed to the closure.
 pub(super) fn open_fees(scene: &Scene) -> Change<'_> {
     let membership = Membership::load(&scene.config.membership()).expect("the files are sound");
     let registrations = Registrations::trusted(Vec::new());

@@ -116,12 +116,15 @@ struct Gathering<'a> {
     /// The operators that were sent the final state: either the full node list, or the reason why setup was aborted.
     informed: BTreeSet<PeerIndex>,
     last_informed: Instant,
-    /// The operators that are known to have given up.
+    /// The operators known to be aware that setup was aborted: they responded by aborting too, or were notified before this node restarted.
     called_off: BTreeSet<PeerIndex>,
     /// The deadline for all operators to confirm. Set once all have joined.
     confirmed_by: Option<Instant>,
-    /// Set if the prompt for confirming the cluster definition cannot be shown to this operator. Holds the resulting error and a deadline.
-    /// Setup fails with that error once the other operators have received the full node list, or at the deadline.
+    /// Set if this operator can neither confirm nor decline the cluster configuration, for example because there is nobody to prompt. Holds
+    /// the resulting error and a deadline.
+    ///
+    /// The error is delayed until the other operators have received the full node list, so that they can still see the verification code,
+    /// or until the deadline.
     undecided: Option<(Error, Instant)>,
     /// When the node stops trying to notify the others that setup was aborted.
     farewell_ends: Option<Instant>,

@@ -41,7 +41,7 @@ pub struct Inviter {
     pub lock: Arc<Lock>,
     /// The node's key.
     pub key: NodeKey,
-    /// The node's data directory, which holds the suggestions.
+    /// The node's data directory, which holds the suggested cluster changes, such as adding an operator.
     pub data: DataDirectory,
     /// The file of registrations that override those in the lock. It need not exist.
     pub overrides_file: PathBuf,
@@ -241,9 +241,10 @@ impl Inviter {
     }
 }
 
-/// Returns true if the node should still respond to requests that use this invitation. That holds until the invitation expires, even after
-/// its suggestion has ended, so that the joining operator can learn why. After expiry, it holds only while the suggestion is open, agreed
-/// or done.
+/// Returns true if the node should still respond to join requests that use this invitation.
+///
+/// Until the invitation expires, the node always responds, so that the joining operator can learn why a suggestion to add them has failed.
+/// After that, it responds only if the suggestion awaits approval, is being applied or has been applied.
 fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
     let is_alive =
         |entry: &Entry| matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);

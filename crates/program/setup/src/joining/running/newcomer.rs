@@ -259,7 +259,8 @@ impl Admission {
         self.newcomer.directory.join(names::FEE_OVERRIDES)
     }
 
-    /// Returns each validator's registration, with the overrides applied.
+    /// Returns each validator's builder registration. Those in the overrides file, which came from the inviting node, replace those in the
+    /// cluster lock.
     ///
     /// # Errors
     /// The overrides file is corrupt.

@@ -24,7 +24,8 @@ const SUBPROTOCOL: &str = "guests";
 const LIMITS: QueryLimits = QueryLimits { query_bytes: 33, response_bytes: 1 };
 const ADMITTED: &[u8] = &[1];
 
-/// How long a guest stays admitted after the last request. The inviting node renews the request every `QUERY_INTERVAL`.
+/// How long this node keeps accepting connections from a joining node, after the inviting node last asked it to relay them. The inviting
+/// node repeats that request every `QUERY_INTERVAL`.
 const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
