@@ -1,6 +1,6 @@
 //! Embeds the git commit in the program. This script never fails a build.
 //!
-//! Uncommitted changes are not marked, because peers accept seven hex digits and nothing else.
+//! The commit gets no suffix for uncommitted changes. The node sends it to its peers, which accept only seven hex digits.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

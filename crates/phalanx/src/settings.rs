@@ -146,7 +146,8 @@ pub(crate) struct Settings {
     other_words: Vec<OsString>,
     /// The configuration files that were read.
     files: Vec<PathBuf>,
-    /// The settings from config keys that start with [`DEFAULT_PREFIX`], with the prefix removed.
+    /// The defaults that a package or container image supplies, as config keys that start with [`DEFAULT_PREFIX`]. They are stored without
+    /// the prefix, and apply only if no other source sets the flag.
     package_defaults: Vec<Setting>,
     /// The listen addresses that the fleet assigned to the node.
     fleet_ports: Vec<Setting>,
@@ -158,8 +159,8 @@ pub(crate) struct Settings {
     last_start: LastStart,
     /// The flags that release 0.7.0 remembered between starts, and that this start migrates into the node's `phalanx.toml`.
     unmigrated: BTreeSet<String>,
-    /// The lines that the upgrade from 0.7.0 wrote into `phalanx.toml`, and that are not applied yet. Whether each one applies depends on
-    /// the other settings.
+    /// Settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, held back until the other sources have been read. Each applies only
+    /// if related settings are unchanged. For example, beacon node headers apply only if the beacon nodes are the same.
     deferred: Vec<Deferred>,
     /// The config lines migrated from 0.7.0 that no longer apply.
     outdated: Vec<Setting>,
@@ -388,7 +389,7 @@ impl Settings {
         self.get(name).map(|setting| PathBuf::from(&setting.value))
     }
 
-    /// Removes the first occurrence of a flag. Any duplicate stays, so that clap rejects it.
+    /// Removes the first occurrence of a flag from the collected settings. Later occurrences stay.
     fn remove(&mut self, name: &str) {
         if let Some(at) = self.taken.iter().position(|setting| setting.name == name) {
             self.taken.remove(at);

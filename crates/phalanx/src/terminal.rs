@@ -101,8 +101,9 @@ pub(crate) fn drop_typed(keyboard: impl AsFd) -> io::Result<()> {
     }
 }
 
-/// Returns true if a person may be at this terminal: it is the controlling terminal, or output goes to a terminal. Otherwise a program
-/// created it to feed in input.
+/// Returns true if a person may be typing at the terminal `keyboard`. That is assumed if it is the process's controlling terminal, or if
+/// stdout or stderr is a terminal, so that someone could see a prompt. Otherwise `keyboard` is taken to be a pseudo-terminal that a script
+/// uses to supply input.
 #[allow(unsafe_code, reason = "the terminal is used through the C library")]
 pub(crate) fn is_attended(keyboard: impl AsFd) -> bool {
     // SAFETY: the call touches no memory.

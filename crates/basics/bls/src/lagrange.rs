@@ -50,7 +50,8 @@ impl Lagrange {
         Lagrange::Wide { weights: weights.take(count).collect() }
     }
 
-    /// Multiplies each point by its weight, and returns the sum. This is the same computation as [`Self::interpolate`].
+    /// Multiplies each point by its weight, and returns the sum. This is an alias of [`Self::interpolate`], for weights that are not
+    /// Lagrange coefficients, such as those from `powers_of`.
     pub(crate) fn weighted_sum<C: Curve>(&self, points: &[C::Affine]) -> C::Projective {
         self.interpolate::<C>(points)
     }

@@ -68,8 +68,8 @@ pub struct BuilderEntry {
     pub auth: SignedBuilderRequestAuth,
     /// The keys that may sign this builder's bids. An empty list allows any key.
     pub builder_pubkeys: List<PublicKeyBytes, ENTRIES_MAX>,
-    /// The most that the builder may pay inside the execution payload, in Gwei. The proposer has to trust the builder for this part of the
-    /// payment.
+    /// How much of a payment promised inside the execution payload counts towards this builder's bid, in Gwei. The chain does not enforce
+    /// such a payment, so this is the most that the proposer trusts the builder to pay.
     #[serde(with = "quoted_u64")]
     pub max_execution_payment: u64,
     /// The minimum value of this builder's bid, in Gwei.
@@ -92,7 +92,8 @@ pub struct BuilderPreferencesEntry {
     pub url: ByteList<BUILDER_URL_MAX>,
     /// The signed message that authenticates the proposer to the builder.
     pub auth: SignedBuilderRequestAuth,
-    /// The most that the builder may pay inside the execution payload, in Gwei.
+    /// How much of a payment promised inside the execution payload counts towards the builder's bid, in Gwei. It is capped because the
+    /// chain does not enforce such a payment.
     #[serde(with = "quoted_u64")]
     pub max_execution_payment: u64,
 }

@@ -22,13 +22,12 @@ use crate::{
     Slot, UnsupportedFork, ValidatorIndex,
 };
 
-/// An unsigned block, either full with its blobs (`BlockContents`) or blinded. It stores the SSZ bytes, which are validated once, and is
-/// cheap to clone.
+/// An unsigned block. It stores the SSZ bytes, which are validated once, and is cheap to clone. A proposal has one of three forms:
 ///
-/// A Gloas block never contains its payload. A Gloas proposal is full if the proposer's self-built payload accompanies the block, and
-/// blinded (just the `BeaconBlock`) if a builder has the payload.
-///
-/// In any fork, a block can also be [blinded by the node that built it](Proposal::blind), which then holds the payload.
+/// - Full: it has the payload and blobs (`BlockContents`). From Gloas on, a block never contains its payload, so the self-built payload is
+///   stored next to the block.
+/// - Blinded, with the payload held by a builder. From Gloas on, this is just the `BeaconBlock`.
+/// - [Blinded by the cluster node that built it](Proposal::blind), with the payload held by that node. This is possible in any fork.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     form: Form,
@@ -254,8 +253,8 @@ impl Proposal {
         self.parts.is_self_built
     }
 
-    /// Whether the payload that the block commits to can be published. In Gloas, the payload must accompany the block or be held by a
-    /// builder. Before Gloas, it is part of the block.
+    /// Whether the payload that the block commits to is available for publishing. Always true before Gloas, even for a blinded block. From
+    /// Gloas on, the payload must accompany the block, or be held by a builder or by the cluster node that blinded the block.
     pub fn has_payload(&self) -> bool {
         self.parts.has_payload
     }
@@ -336,11 +335,12 @@ impl Proposal {
         Some(SignedProposal { proposal, signature })
     }
 
-    /// Returns the proposal in the form that is published with the proposer's signature. From Gloas on, that is the block without its
-    /// accompanying payload.
+    /// Returns the proposal in the form that goes into a `SignedProposal`.
     ///
-    /// A cluster node may blind its own block and keep the payload, which flags the proposal as "payload held". This method clears that
-    /// flag. The result is an ordinary blinded block, as a validator client would return it.
+    /// - A full Gloas proposal loses its payload, which is published separately.
+    /// - A block that a cluster node blinded becomes an ordinary blinded block, as a validator client would return it. `is_payload_held` is
+    ///   then false.
+    /// - Any other proposal is unchanged, including a full block before Gloas.
     pub fn without_payload(self) -> Proposal {
         if self.is_payload_held {
             return Proposal::from_ssz(self.preset(), self.fork(), true, &self.ssz)

@@ -87,7 +87,8 @@ impl DueTimes {
         contribution_bps: 6667,
     };
 
-    /// The default due times from Gloas on (the `…_GLOAS` keys): one quarter and one half into the slot.
+    /// The default due times from Gloas on (the `…_GLOAS` config keys). Attestations and sync committee messages are due a quarter into the
+    /// slot. Aggregates and sync contributions are due halfway through it.
     pub const DEFAULT_GLOAS: DueTimes = DueTimes {
         attestation_bps: 2500,
         aggregate_bps: 5000,

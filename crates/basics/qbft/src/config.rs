@@ -3,8 +3,8 @@
 use crate::quorum::{faults, quorum};
 use crate::{PeerIndex, Round, Time, Timer};
 
-/// The minimum period of the slow timer, in normal round lengths. On slow networks, that timer times out only once per period instead of
-/// after every round. With a three-second round trip, a period leaves time for a failed first round and one more.
+/// The minimum interval between timeouts on a slow network, in normal round lengths. `Input::SlowTimer` switches from one timeout per round
+/// to one per interval. With one-second rounds and a three-second round trip, this leaves time for one failed round and one more.
 const LEAST_SLOW_ROUNDS: u64 = 12;
 
 /// The configuration of one consensus instance.
@@ -75,8 +75,10 @@ impl Config {
         }
     }
 
-    /// Returns when `round` times out under the timer for slow networks. That timer groups rounds into periods, and all rounds of a period
-    /// share the normal deadline of its last round.
+    /// Returns when `round` times out under the timer for slow networks.
+    ///
+    /// That timer groups rounds into periods, and gives every round the normal deadline of the last round in its period. So a period's
+    /// first round gets the time of the whole period. If it times out, the node moves straight to the next period.
     ///
     /// The number of rounds in a period is `LEAST_SLOW_ROUNDS` rounded up to a multiple of the peer count, plus one. The extra round makes
     /// each period start with the next leader.

@@ -9,10 +9,12 @@ pub enum Input {
     Start,
     /// Sets the value that this node proposes when it leads. A later value replaces it, because values go stale while other nodes lead.
     Propose(Hash),
-    /// Sets a value for this node to PREPARE in round 1 without waiting for a leader's proposal.
+    /// Sets a value for this node to PREPARE in round 1 without waiting for a leader's proposal. This saves a message delay if the nodes
+    /// have the same value. It is safe, because QBFT already tolerates a leader that proposes a different value to each node.
     ///
-    /// The PREPARE is sent as soon as a [verdict](Input::Verdict) accepts the value. The caller must supply that verdict unprompted. This
-    /// input has no effect after round 1, or once this node has sent its round 1 PREPARE.
+    /// The PREPARE is sent as soon as a [verdict](Input::Verdict) accepts the value. The instance does not request that verdict with
+    /// `Output::Check`, so the caller must pass it anyway. This input has no effect after round 1, or once this node has sent its round 1
+    /// PREPARE.
     PrepareOwn(Hash),
     /// A peer requests to skip ahead to a later round. If the peer is this node, the instance sends the request to the others with
     /// [`Output::Skip`](crate::Output::Skip). A skip request is not binding until a quorum has made it.
@@ -36,17 +38,18 @@ pub enum Input {
         /// Whether this node would sign the value.
         accept: bool,
     },
-    /// Rejects a value. A proposal normally doubles its round's timer, and this input undoes that for the rejected value. Its leader then
-    /// costs no more time than a silent one. A later [`Input::Verdict`] overrides the rejection.
+    /// Rejects a value, and cancels the extra time that a round gets when its leader proposes that value. The round then ends at its normal
+    /// deadline, as if nothing had been proposed. A later [`Input::Verdict`] overrides the rejection.
     Dismiss(Hash),
     /// Reports that an honest peer is known to have decided this value, although its proof has not arrived. This node decides the value
     /// too, but has no proof to send to others.
     Follow(Hash),
     /// A peer has reconnected, and may have missed messages from this node.
     Connected(PeerIndex),
-    /// Turns the slow timer on or off, for networks that are too slow for the normal round length. The slow timer groups a fixed number of
-    /// rounds into a period. It fires only at the deadline of the period's last round, and then ends all those rounds at once. At that
-    /// moment all nodes are in the same round, whichever timer they use.
+    /// Turns the slow timer on or off, for networks that are too slow for the normal round length.
+    ///
+    /// The slow timer skips most timeouts. It fires only at the normal deadline of every kth round, for a fixed k, and then ends all rounds
+    /// up to that one. Nodes with the normal timer leave that round at the same moment, so all nodes enter the next round together.
     SlowTimer(bool),
     /// The [deadline](crate::Instance::deadline) has passed.
     Tick,

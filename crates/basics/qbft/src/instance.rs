@@ -29,13 +29,13 @@ use crate::{
 ///    [`Input::Receive`]. Respond to [`Output::Check`] with [`Input::Verdict`] or [`Input::Dismiss`].
 /// 5. After every step, read [`deadline`](Instance::deadline) again, and pass [`Input::Tick`] at that time.
 /// 6. Keep the instance after it decides, so that it can send the proof to peers that are behind. Drop it when the duty expires.
-/// 7. If you use [`Input::Skip`], resend this node's [pending skip request](Instance::wish) to each peer that connects. The instance only
-///    resends votes.
+/// 7. Optionally, use [`Input::Skip`] to ask the peers to end a round before its deadline. If you do, resend this node's [pending skip
+///    request](Instance::wish) to each peer that connects. The instance only resends votes.
 ///
 /// # What the instance guarantees
 ///
-/// - It outputs [`Output::Decide`] at most once. If at most f peers are Byzantine, all honest peers that decide have the same value,
-///   provided that [`Input::Follow`] is only passed a value that an honest peer has decided.
+/// - It outputs [`Output::Decide`] at most once. If at most f peers are Byzantine, all honest peers that decide have the same value.
+///   [`Input::Follow`] adopts a decision without proof, so this holds only if it is passed a value that an honest peer has decided.
 /// - It sends a PREPARE only for a value that the caller has accepted. A quorum of COMMITs decides a value regardless of the verdict.
 /// - No message from a peer can make it fail or panic.
 #[derive(Clone, Debug)]
@@ -45,7 +45,8 @@ pub struct Instance {
     started: bool,
     /// The value that this node proposes when it leads (`inputValue` in the IBFT paper).
     input: Option<Hash>,
-    /// The value for which this node sends a PREPARE in round 1, without waiting for a leader's proposal.
+    /// The value set by `Input::PrepareOwn`. This extension to QBFT lets the node PREPARE its own value in round 1, without a leader's
+    /// proposal. If `None`, the node waits for the leader as usual.
     own_vote: Option<Hash>,
     /// The highest round that each peer has requested with a SKIP or a ROUND_CHANGE, indexed by peer.
     wishes: Vec<Round>,
@@ -91,8 +92,8 @@ enum Verdict {
     Pending,
     Accepted,
     Rejected,
-    /// The caller rejected the value with `Input::Dismiss`. A proposal normally doubles its round's timer, even if its value is `Rejected`.
-    /// A proposal of a dismissed value does not, so its leader costs no more time than a silent one.
+    /// The caller rejected the value with `Input::Dismiss`, so that it cannot delay consensus. A leader's proposal normally extends its
+    /// round, even if the value is `Rejected`. With a dismissed value, the round ends at its normal deadline.
     Dismissed,
 }
 

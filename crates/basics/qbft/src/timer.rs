@@ -3,20 +3,20 @@
 
 use crate::{Round, Time};
 
-/// The round timer. Round r ends at `anchor` + r × `round_ms`. A justified proposal *doubles* the round, which then ends at `anchor` + 2r ×
-/// `round_ms`.
+/// Computes round deadlines. All nodes in a cluster, including Charon nodes, must use the same timer.
 ///
-/// The timer is eager: it starts when the duty is due, not when this node is ready, so all nodes change rounds and leaders together.
-/// Deadlines are absolute, so a late node passes several rounds at once. Likewise, after a doubled round r, the next round with any time
-/// left is 2r + 1.
+/// The timer starts at `anchor`, when the duty is due, and not when this node is ready. So all nodes change rounds and leaders together.
+/// Round r ends at `anchor` + r × `round_ms`. Deadlines are absolute, so a late node passes several rounds at once.
 ///
-/// All nodes in a cluster, including Charon nodes, must use the same timer.
+/// A justified proposal *doubles* the timeout of round r, which then ends at `anchor` + 2r × `round_ms`. By then, the deadlines of all
+/// rounds up to 2r have passed. So the next round with any time left is 2r + 1.
 ///
 /// With n nodes, rounds r and 2r + 1 have the same leader if r + 1 is a multiple of n. A Byzantine leader could use this to get two turns
 /// in a row. [`Config::shortens_repeated_turns`](crate::Config::shortens_repeated_turns) prevents that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timer {
-    /// When the duty is due: genesis + slot + the delay of the duty in its slot.
+    /// When the duty is due: the start time of its slot, plus the duty's offset within the slot. Round deadlines are counted from this
+    /// time.
     pub anchor: Time,
     /// The length of a round in milliseconds.
     pub round_ms: u32,
@@ -31,7 +31,8 @@ pub enum Extra {
     None,
     /// Adds this many milliseconds to round 1 only, as Charon does before v1.11.0-rc2.
     FirstRound(u32),
-    /// Extends the deadline of every consensus round by this many milliseconds, as Charon does from v1.11.0-rc2 on.
+    /// Moves every round's deadline later by this many milliseconds. The time does not accumulate across rounds. Charon does this for block
+    /// proposals from v1.11.0-rc2 on.
     EveryRound(u32),
 }
 

@@ -13,12 +13,18 @@ const FOR_SUCCESS: u64 = 3 * COST;
 /// token, but with one validator that alone would take days to refill the bucket.
 const TRICKLE: Duration = Duration::from_millis(400);
 
-/// The token limit for a request's second and later retries or hedges. They are denied if they would take the endpoint's spending above
-/// this limit. This caps the cost of a permanent failure, such as a key that a signer does not have.
+/// The retry budget's limit for a request's second and later retries or hedges.
+///
+/// Each retry or hedge adds `COST` tokens to the endpoint's debt, which shrinks with time and new requests. The attempt is denied if it
+/// would take the debt above this limit. This caps the cost of a permanent failure, such as a key that a signer does not have. First
+/// retries use `FOR_FIRST` instead.
 const FOR_ANY: u64 = 20 * COST;
 
-/// The retry budget's token limit for a request's first retry or hedge. It is higher than the limit for later attempts (`FOR_ANY`), because
-/// one retry is enough for most transient faults.
+/// The retry budget's limit for a request's first retry or hedge. The attempt is denied if it would take the endpoint's token debt above
+/// this limit.
+///
+/// This is higher than the limit for later attempts (`FOR_ANY`), so that some budget is reserved for first retries. One retry is enough for
+/// most transient faults.
 const FOR_FIRST: u64 = 30 * COST;
 
 /// The token limit for retries and hedges of block requests. Their tokens are counted separately, so that a lost block does not drain the

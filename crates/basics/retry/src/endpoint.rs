@@ -10,12 +10,15 @@ use crate::queue::Queue;
 /// The polling interval for a request whose retry or hedge depends on the outcome of other requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How many hedged copies (duplicates) of a pending block request are sent on a timer. Other requests are hedged only once they appear to
-/// be lost. For a request to sign a block, the last copy is sent when the slot's attestations are due.
+/// How many hedged copies (duplicates) of a pending `Priority::Block` request are sent on a timer. Other requests are not hedged until they
+/// appear to be lost.
+///
+/// If the request asks a signer to sign a block, the last timed copy goes out when the slot's attestations are due.
 const TIMED_HEDGES: u32 = 5;
 
-/// How many hedged copies of a request are spaced at growing intervals, in case the unresponsive endpoint is just slow. Later copies drop
-/// this extra spacing, because by then a slow response would be too late to be worth waiting for.
+/// How many hedged copies (duplicates) of a pending request are sent with exponential backoff, in case the endpoint is just slow. Later
+/// copies skip this backoff, and obey only the endpoint's other hedging limits. By then, a slow response would be too late to be worth
+/// waiting for.
 const SPARSE_HEDGES: u32 = 3;
 
 /// How long an endpoint counts as slow after a slow response. This spans two epochs, because a signer with a single validator gets only one
@@ -55,7 +58,8 @@ pub enum Try {
 pub enum Next {
     /// Send the retry or hedge now. The budget has already been charged.
     Send,
-    /// Send the hedge now, as for `Send`. Also cancel the request's earlier hedged copies, which count as failed.
+    /// Send a new hedged copy of the request now, as for `Send`. Also cancel its earlier hedged copies, which count as failed, but not the
+    /// main attempt. Returned when the latest copy appears lost, because a later request got its response first.
     Replace,
     /// Send nothing yet, and check again at this time.
     WaitUntil(Duration),
@@ -233,8 +237,8 @@ impl EndpointState {
         }
     }
 
-    /// Records a transient failure of the request's first attempt or of a retry, as opposed to a hedged copy. `retry_after` is the delay
-    /// that the endpoint requested, if any.
+    /// Records a transient failure of the request's first attempt or of a retry, and starts the backoff. `retry_after` is the delay that
+    /// the endpoint requested, if any. If a duplicate of a pending request fails, use `note_failed_hedge` instead.
     pub fn note_failure(&mut self, id: RequestId, retry_after: Option<Duration>, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();

@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
-/// The minimum interval between hedged (duplicate) requests to an endpoint that has stopped responding. Only one request is hedged per
-/// interval. That is enough to tell a dead connection from a stalled endpoint.
+/// The minimum interval between hedged (duplicate) requests to an endpoint that has stopped responding.
+///
+/// Only one request is hedged per interval, as a probe. If the copy gets a response, the original was lost, for example on a dead
+/// connection. If not, the endpoint is probably stalled, and more copies would only add load.
 const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(12);
 
@@ -27,9 +29,11 @@ pub(crate) struct Queue {
     pub(crate) longest_gap: Duration,
     /// The earliest time for the next hedge (a duplicate of a pending request). Applies while the endpoint is not responding.
     pub(crate) next_hedge_at: Duration,
-    /// How long to wait between the next hedged request and the one after it. `None` until the first response or hedge.
+    /// The current interval between probes, which are duplicates (hedges) of pending requests to an unresponsive endpoint. Each probe
+    /// normally doubles it, and each response resets it. `None` until the first response or probe, which means `MAX_PROBE_INTERVAL`.
     probe_interval: Option<Duration>,
-    /// How many more hedged requests are sent at a constant `probe_interval`. After that, each one doubles the interval.
+    /// How many more hedged (duplicate) requests may be sent without doubling `probe_interval`. Set to `STEADY_INTERVALS_AFTER_LOSS` when
+    /// the endpoint loses a request soon after losing another.
     steady_intervals: u32,
     /// When a request was last lost: a hedged copy got the response while the original was still pending.
     lost_at: Option<Duration>,

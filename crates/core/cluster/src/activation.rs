@@ -69,8 +69,10 @@ impl Definition {
     /// [`Definition::deposits_to_sign`].
     ///
     /// If a single deposit is enough, returns the smallest such deposit. Otherwise returns the definition's partial deposits with the
-    /// largest last: 1 ETH and then 31 activate a validator, but 31 and then 1 do not. If the amounts are so small that even this order
-    /// fails, one more deposit is appended.
+    /// largest last. If even that order may not activate the validator, the largest deposit is repeated.
+    ///
+    /// The order matters because the effective balance rises only once the balance exceeds it by more than 1.25 ETH. So 1 ETH and then 31
+    /// activate a validator, but 31 and then 1 do not.
     ///
     /// # Errors
     /// The definition's deposit amounts are invalid: see [`Definition::deposits_to_sign`].

@@ -86,8 +86,8 @@ pub enum InvalidBuilder {
 }
 
 impl Builder {
-    /// Returns the name under which the builder is displayed. This is the `data` field, which proposers sign in bid requests: as text if it
-    /// looks like a host name, and otherwise in hexadecimal.
+    /// Returns the builder's display name. This is its `data` field, which identifies the builder in signed bid requests and is normally
+    /// its host name. Data that does not look like a host name is shown in hexadecimal.
     pub fn name(&self) -> String {
         let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(byte);
         if self.data.iter().all(is_plain) {

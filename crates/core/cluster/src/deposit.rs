@@ -74,7 +74,9 @@ impl Balance {
         updated(highest_short, actual) >= FULL_DEPOSIT
     }
 
-    /// Returns the smallest additional deposit, a whole number of ETH in Gwei, that is certain to activate the validator after `deposits`.
+    /// Returns the smallest whole-ETH deposit that is certain to activate the validator after `deposits`. Amounts are in Gwei.
+    ///
+    /// The effective balance has hysteresis, so it depends on which deposits are credited in the same epoch. This assumes the worst case.
     pub fn missing_after(self, deposits: &[u64]) -> u64 {
         let mut amounts = (1..=32).map(|eth| eth * GWEI_PER_ETH);
         amounts.find(|amount| self.activates_with(&[deposits, &[*amount]].concat())).unwrap_or(FULL_DEPOSIT)

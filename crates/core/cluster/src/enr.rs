@@ -35,8 +35,11 @@ impl Enr {
         Enr { public_key, ip, tcp, text }
     }
 
-    /// Extracts the single ENR from a message that another operator sent, ignoring labels, chat formatting, quotes and line wraps. The
-    /// signature proves that the record is intact. Cluster files hash the record's exact text, so they use [`FromStr`] instead.
+    /// Extracts the single ENR from a message that another operator sent, ignoring labels, chat formatting, quotes and line wraps. This
+    /// cleanup cannot corrupt the record unnoticed, because its signature is verified.
+    ///
+    /// Do not use this for cluster files. Their hashes cover the record's exact text, so parse those with [`FromStr`], which does no
+    /// cleanup.
     ///
     /// # Errors
     /// The text contains no valid record, or several different ones.

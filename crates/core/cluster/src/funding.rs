@@ -5,10 +5,11 @@
 //! 1. A beacon node has a head that is recent by the local clock, and all beacon nodes with such a head agree.
 //! 2. No validator in the lock has, or will get, withdrawal credentials that differ from the lock's.
 //! 3. Enough nodes are running this exact lock and can perform their duties.
-//! 4. The amount activates the validator, regardless of the epochs in which the chain credits its deposits.
+//! 4. The amount is certain to activate the validator. The effective balance has hysteresis, so this must hold whether the chain credits
+//!    the deposits in one epoch or in several.
 //!
-//! Rule 2 exempts a validator that needs no payment and has no deposit data in the lock. Such a validator had its credentials before its
-//! key was split into shares.
+//! Rule 2 exempts a validator that is already fully funded and has no deposit data in the lock. Such a validator had its credentials before
+//! its key was split into shares.
 //!
 //! The relevant chain rules are `apply_pending_deposit`, `process_effective_balance_updates` and `is_eligible_for_activation_queue` in the
 //! Electra consensus specification.
@@ -114,8 +115,8 @@ pub struct Advice {
     pub queued: usize,
     /// The validators with a queued deposit that the chain will drop because its signature is invalid.
     pub dropped: Vec<GroupKey>,
-    /// The on-chain withdrawal credentials that differ from the lock's, by validator. These validators need no further deposit and have no
-    /// deposit data in the lock. For any other validator, a mismatch makes `advise` fail.
+    /// The on-chain withdrawal credentials that differ from the lock's, by validator. A mismatch is tolerated, and listed here, only if the
+    /// validator is fully funded and has no deposit data in the lock. Any other mismatch makes `advise` fail.
     pub other_credentials: BTreeMap<GroupKey, Hash32>,
 }
 

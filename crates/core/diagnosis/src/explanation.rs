@@ -22,7 +22,8 @@ const NAMED: usize = 3;
 /// The explanation shown while a node restored from a backup is waiting to sign.
 pub const WAITS_AFTER_RESTORE: &str = "this node was restored from a backup and will not sign until it has confirmed that the cluster still uses its key shares";
 
-/// Returns the text of `/readyz`. Other programs match on it, so a readiness state without details keeps its fixed text.
+/// Returns the text of `/readyz`: the specific cause and advice if they are known, and otherwise the readiness state's fixed text. Other
+/// programs match on those fixed texts.
 pub fn readiness_text(facts: &Facts) -> String {
     match details(facts) {
         Some(advice) => advice.text(),

@@ -78,8 +78,8 @@ pub struct Facts {
     pub shares: SharesFacts,
     /// The ongoing faults that no missed duty would reveal, such as a second node running with this node's key.
     pub risks: BTreeSet<Risk>,
-    /// The risks and beacon node degradations that have passed a check since startup. This is the evidence needed to resolve their alerts,
-    /// since a restarted node may simply not have noticed a problem yet.
+    /// The risks and beacon node degradations that a check since startup has shown to be absent. Their alerts are resolved only on this
+    /// evidence. Not seeing a problem is not enough, because a restarted node may not have noticed it yet.
     pub ruled_out: Vec<Subject>,
     /// The free space on the ledger's disk.
     pub free_bytes: Option<u64>,
@@ -266,9 +266,11 @@ pub enum Wait {
 pub enum Age {
     /// The node may not have connected to its peers yet.
     Connecting,
-    /// The node has had time to connect, but its startup delay before attesting may not be over yet.
+    /// The node has had time to connect to its peers, but started less than three epochs ago. Startup checks, such as that of its slashing
+    /// database, may still keep it from attesting.
     Waiting,
-    /// The node is past all startup delays, or its start time is unknown.
+    /// The node has run for at least three epochs, which is long enough to connect to its peers and start attesting. Also used if its start
+    /// time is unknown.
     #[default]
     Settled,
 }
@@ -307,7 +309,8 @@ pub struct NodeFacts {
     pub last_fork_epoch: Option<Epoch>,
     /// True if the peer uses or trusts different builders than this node.
     pub has_other_builders: bool,
-    /// True if this node has `builder-api` off and fewer than `threshold` nodes have it on. The cluster then cannot sign builder blocks.
+    /// True if the node described here is one of those that keep the cluster from signing builder blocks. It has `builder-api` off, and
+    /// fewer than `threshold` nodes have it on.
     pub blocks_builders: bool,
     /// True if the node requires two different clients per layer to agree on checkpoints (the two-client rule), but the cluster has no
     /// second client.

@@ -112,7 +112,8 @@ pub struct Steps {
     pub are_peers_excused: bool,
     /// How many of the duty's signatures the chain has included.
     pub inclusion: Inclusion,
-    /// The first validator for which the engine announced that it expects a signature for this duty.
+    /// The first of the duty's validators that the engine reported. It is used to look up which of this node's signers was responsible for
+    /// the duty.
     pub first_key: Option<GroupKey>,
     /// The result from each beacon node from which the block was requested.
     pub builds: BTreeMap<BeaconNodeId, Build>,
@@ -124,10 +125,11 @@ pub struct Steps {
     pub author: Option<PeerIndex>,
     /// Whether the ledger permitted this node to sign the block.
     pub is_permitted: bool,
-    /// True if this node was in a position to observe the duty's end: it was working, and connected to a quorum. `None` until the duty has
-    /// ended and has been checked for beacon node and signer failures.
+    /// True if this node was working and had a quorum when the duty ended, so that its view of the outcome is reliable. Set by the first
+    /// `review` after the duty ends. `None` before that, and always for attestations.
     pub is_witnessed: Option<bool>,
-    /// Whether the peers may have done the duty without this node noticing.
+    /// True if this node could not see the duty's outcome, because its beacon nodes were failing or it was cut off from its peers. The
+    /// peers may have completed the duty without it.
     pub is_unobserved: bool,
 }
 

@@ -83,7 +83,8 @@ pub fn deployment_of(address: Address) -> Option<&'static Vaults> {
     DEPLOYMENTS.iter().find(|vaults| [vaults.withdrawal, vaults.rewards].contains(&address))
 }
 
-/// Returns true for either Lido vault on any network. Users must never be advised to deposit for a validator that withdraws to one.
+/// Returns true if `address` is Lido's withdrawal vault or execution layer rewards vault, on any network. Users must never be advised to
+/// deposit for a validator that withdraws to one, because they would not get the ETH back.
 pub fn is_vault(address: Address) -> bool {
     deployment_of(address).is_some()
 }

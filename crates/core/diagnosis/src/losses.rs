@@ -39,8 +39,10 @@ pub struct Rule {
     recent: usize,
 }
 
-/// The loss rule for each kind of duty, costliest first. A healthy cluster occasionally misses an attestation or an aggregate, and misses a
-/// sync committee message whenever a block is late. Duties related to a proposal are rare, so a single miss counts.
+/// How many misses of each kind of duty it takes to report a problem, costliest duty first.
+///
+/// Frequent duties need several misses. Even a healthy cluster occasionally misses an attestation or an aggregate, and misses a sync
+/// committee message whenever a block is late. Duties related to a proposal are rare, so a single miss counts.
 pub static RULES: [Rule; 8] = [
     Rule {
         kind: DutyKind::Proposer,

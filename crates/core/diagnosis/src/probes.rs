@@ -120,8 +120,10 @@ impl Probes {
     }
 }
 
-/// Hides duplicate findings about Gloas readiness, by setting `is_symptom` on them. The probes of `phalanx check` and the running node
-/// report the same problems. The summary line is hidden too if any problem is listed, because it only gives their number.
+/// Hides duplicate findings about Gloas readiness, by setting `is_symptom` on them. If both a `phalanx check` probe and the running node
+/// report a problem, the node's finding is kept.
+///
+/// The finding titled `gloas::SUMMARY` only counts the problems, so it is hidden too if any problem is listed.
 fn mark_gloas_duplicates(findings: &mut [Finding]) {
     let (summaries, gaps): (Vec<_>, Vec<_>) =
         findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);

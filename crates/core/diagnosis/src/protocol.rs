@@ -34,8 +34,10 @@ pub fn fixes(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> 
     old.into_iter().chain(full).collect()
 }
 
-/// Returns `leader`, as reported in an engine event, or `None` if the round is leaderless. In a leaderless round each node votes for its
-/// own value, so the nominal leader deserves neither credit nor blame.
+/// Returns `leader`, as reported in an engine event, or `None` if the round is leaderless.
+///
+/// Round 1 of an attestation or payload attestation is leaderless if the cluster uses Phalanx's fast protocol (`is_fast`). Each node then
+/// votes for its own value, so the nominal leader deserves neither credit nor blame.
 pub fn leader_of(duty: Duty, round: Round, leader: PeerIndex, is_fast: bool) -> Option<PeerIndex> {
     let is_leaderless = is_fast && round == Round::FIRST && duty.kind.is_leaderless_at_first();
     (!is_leaderless).then_some(leader)

@@ -53,8 +53,10 @@ impl Review<'_> {
         self.nodes.all.get(position).is_some_and(|node| node.state == NodeState::Able)
     }
 
-    /// Records the current slot as part of an outage if enough nodes are connected but too few can sign. Connections alone understate an
-    /// outage: a node can stop responding before it disconnects, and may still be starting after it reconnects.
+    /// Records the current slot as part of an outage if enough nodes are connected but too few can sign. A node can stop responding before
+    /// it disconnects, and may still be starting after it reconnects.
+    ///
+    /// Outages with too few connections are recorded separately, by `Observations::set_connected`.
     fn note_outage(&mut self) {
         let Nodes { able, starting, has_quorum, .. } = self.nodes;
         let needed = self.facts.needed;
@@ -202,8 +204,10 @@ impl Review<'_> {
         has_begun && linked.is_some_and(|since| since.0 < self.spec.slot_start_ns(duty.slot))
     }
 
-    /// Records whether the cluster completed or missed each duty other than attestations. Every review updates these results, because a
-    /// published message may still be left out of the chain.
+    /// Records whether the cluster completed or missed each recent duty. Attestations are excluded, because `losses` and `rewards` assess
+    /// them by their rate of misses.
+    ///
+    /// This runs in every slot and updates earlier results, because a published message may still be left out of the chain.
     fn assess_cluster(&mut self) {
         for kind in KINDS.into_iter().filter(|kind| *kind != DutyKind::Attester) {
             for tally in self.facts.tallies(kind).iter().rev().filter(|tally| !tally.is_awaited) {
@@ -279,8 +283,10 @@ impl Review<'_> {
         });
     }
 
-    /// Clears a peer's past signing failures once the peer reports that it has fixed them. The report names the last slot that it covers. A
-    /// peer cannot clear other faults in this way, or it could hide that it diverted a block's fees.
+    /// Clears a peer's past failures to sign (`Fault::Unsigned`) once the peer reports that it has fixed the cause. Only failures up to the
+    /// slot in its report are cleared.
+    ///
+    /// A peer cannot clear any other kind of fault, or it could hide that it diverted a block's fees.
     fn follow_peers(&mut self) {
         for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
             let Some(slot) = self.observed.peers.get(peer).and_then(|report| report.repaired_slot) else {

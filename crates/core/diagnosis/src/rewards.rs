@@ -17,26 +17,30 @@ const WHOLE: i64 = 1_000;
 /// The average loss per attestation that counts as normal, in thousandths of its reward.
 const USUAL_LOSS: i64 = 40;
 
-/// The threshold for reporting low rewards, in thousandths of an attestation's reward. It applies to the accumulated loss beyond
-/// `USUAL_LOSS` per attestation.
+/// The excess loss above which rewards are reported as low, in thousandths of an attestation's reward. The excess is the loss beyond the
+/// normal rate (`USUAL_LOSS`), summed since the losses began.
 ///
-/// The two worst epochs are not counted, because one incident can span two epochs, whatever the number of validators. A single validator
-/// reaches this threshold with five missed attestations.
+/// The two worst epochs are not counted, because one incident can span two epochs, whatever the number of validators. For example, a single
+/// validator needs five missed attestations. Each adds an excess of 1,700, and three of them count.
 const POOR_EXCESS: i64 = 4 * WHOLE;
 
-/// Sets how many good epochs in a row are needed before low rewards count as recovered. If every nth epoch was poor on average, it takes n
-/// times this many. `RECOVERY` is the other condition.
+/// Low rewards count as recovered only after a run of good epochs that is this many times the usual gap between poor epochs. For example,
+/// if every fifth epoch was poor, recovery takes 15 good epochs in a row. This keeps a gap between bursts of losses from looking like a
+/// recovery.
+///
+/// The recovery score must also reach `RECOVERY`.
 const GAP_FACTOR: usize = 3;
 
-/// The score that is needed before low rewards count as recovered, in thousandths of an attestation's reward. `GAP_FACTOR` is the other
-/// condition.
+/// The recovery score (`Stretch::spared`) that is needed before low rewards count as recovered, in thousandths of an attestation's reward.
 ///
-/// Each attestation adds the average loss since the rewards dropped, minus three times its own loss. So the score rises only while losses
-/// are below a third of that average.
+/// Each attestation changes the score by `average - 3 * loss`. Here `loss` is its own loss, and `average` is the mean loss since the
+/// rewards dropped. So the score rises only while losses are below a third of that mean.
+///
+/// Recovery also needs enough good epochs in a row: see `GAP_FACTOR`.
 const RECOVERY: i64 = 10 * WHOLE;
 
-/// The cap on an epoch's weight in the loss statistics, in attestations. Attestations in the same slot succeed or fail together, so an
-/// epoch has at most 32 independent samples.
+/// The most attestations that one epoch counts as when reward losses are summed, however many validators attested. Attestations in the same
+/// slot succeed or fail together, so an epoch has at most 32 independent samples.
 const MOST_DUTIES: i64 = 32;
 
 /// The attestation rewards that the chain paid in one epoch.
@@ -88,7 +92,10 @@ struct Stretch {
     epochs: usize,
     poor_epochs: usize,
     good_epochs_in_a_row: usize,
-    /// The reward loss beyond `USUAL_LOSS` in each of the two worst epochs, smaller first. In thousandths of an attestation's reward.
+    /// The loss beyond the normal rate (`USUAL_LOSS`) in each of the two worst epochs since the losses began, smaller first. In thousandths
+    /// of an attestation's reward.
+    ///
+    /// These two epochs do not count towards reporting low rewards, because a single incident can span two epochs.
     worst_excesses: [i64; 2],
     spared: i64,
     is_poor: bool,

@@ -27,8 +27,8 @@ pub enum Risk {
     OtherClient,
     /// The chain contains a block from one of the validators that the cluster never agreed on.
     ForeignBlock,
-    /// A second node is running with this node's identity key, and this node is the older of the two. The newer one reports itself as not
-    /// ready instead.
+    /// A second node is running with this node's identity key. Only the older of the two nodes reports this risk. The newer one reports
+    /// that it is not ready.
     SecondNode,
     /// Two nodes run with this peer's key.
     PeerRunsTwice(usize),

@@ -27,8 +27,11 @@ pub struct SharesFacts {
     /// Where the operator should put a copy of the new cluster lock, taken from another operator, if this node did not get that lock
     /// itself.
     pub finished_lock: String,
-    /// For how many seconds the node has been trying to fetch its new key shares from peers. Fetching begins at startup, so this is the
-    /// node's uptime. Set only after a restore from a backup, and only if the node can decrypt the copy of its shares that peers store.
+    /// For how many seconds the node has been trying to fetch its current key shares from peers, which store an encrypted copy. A restored
+    /// node needs them if the cluster has reshared since the backup.
+    ///
+    /// Fetching begins at startup, so this is the node's uptime. `None` unless the node was restored from a backup that has the secret to
+    /// decrypt the copy.
     pub fetching_for_s: Option<u64>,
     /// Whether this operator has ever abandoned a ceremony.
     pub has_abandoned: bool,
@@ -151,8 +154,11 @@ impl SharesFacts {
         ))
     }
 
-    /// Returns the instructions for `fix`. The command in `GIVE_UP` abandons the new key shares and resumes signing with the old ones. That
-    /// is safe only while the cluster still uses the old shares, so the command is advised only after a failed change.
+    /// Returns the operator's instructions for `fix`.
+    ///
+    /// Some instructions include `phalanx slashing resume --no-new-shares` (`GIVE_UP`), which abandons the new key shares and resumes
+    /// signing with the old ones. That is safe only while the cluster still uses the old shares. So it is advised only if the resharing
+    /// failed or was cancelled.
     fn step(&self, fix: Fix) -> String {
         let finished_lock = &self.finished_lock;
         let backup = if self.fetching_for_s.is_some() { "a newer backup" } else { "your latest backup" };

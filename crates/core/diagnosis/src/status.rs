@@ -56,7 +56,8 @@ pub struct NodeStatus {
     /// progress of fetching the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
-    /// The latest builder that paid less than its bid promised, if the cluster still accepts that builder's promises.
+    /// The latest builder that failed to make the full payment that its bid promised. Set only while the cluster's builder list still
+    /// trusts that builder's promised payments.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub promise_broken_by: Option<String>,
     /// All nodes, including this one, in operator order.
@@ -109,7 +110,8 @@ pub struct Node {
     /// The cluster's name, if it has one.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub cluster: String,
-    /// Whether the node is part of a fleet, in which case commands need to be given its directory.
+    /// Whether the node is one of several that are managed together with `phalanx fleet`. If so, commands for this node must specify its
+    /// directory.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_in_fleet: bool,
     /// The number of partial signatures needed for a full signature.
@@ -347,7 +349,7 @@ pub struct Outlook {
     pub sync_members: usize,
     /// The number of full slots without a duty, starting at the next slot. Zero while a duty is in progress.
     pub quiet_slots: u64,
-    /// The slot of the next known attestation. `None` up to release 0.7.0.
+    /// The slot of the next attestation. `None` if none is known, or if the reporting node runs release 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attestation: Option<Slot>,
     /// The effect that restarting this node would have on the cluster. `None` if the node is not working, or if it runs release 0.7.0 or
@@ -409,7 +411,7 @@ pub struct DutyStatus {
     pub missed: BTreeSet<String>,
     /// The nodes that have signed.
     pub signers: BTreeSet<u8>,
-    /// When the first signature of each node arrived.
+    /// When each node's first partial signature arrived, in milliseconds from the start of the duty's slot. Keyed by operator index.
     pub signed_by: BTreeMap<u8, i64>,
     /// How many signatures the chain includes.
     pub included: Option<usize>,

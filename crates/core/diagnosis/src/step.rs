@@ -40,7 +40,8 @@ pub enum Step {
     CompareWithExplorer,
     /// Restore the P2P connectivity of a beacon node that is stuck without peers.
     ReconnectBeaconNode {
-        /// Whether the node has no other main beacon node to continue with.
+        /// True if all main (not fallback or spare) beacon nodes are stuck without peers. The operator should then add another main one,
+        /// because a fallback does not take over while a main one still responds.
         needs_second_main: bool,
     },
     /// Find out why a beacon node returns no usable responses.
@@ -51,7 +52,8 @@ pub enum Step {
     SettleSplit,
     /// Find out why a beacon node imports blocks late.
     SpeedUpHeads,
-    /// Find out why a beacon node does not broadcast the messages that it accepts.
+    /// Check the beacon node and its peer count, because messages that it accepted were not included on chain. It may be too poorly
+    /// connected to broadcast them.
     ConnectBeaconNode,
     /// Get a beacon node to serve liveness requests.
     EnableLiveness,

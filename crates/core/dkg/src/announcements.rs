@@ -143,8 +143,10 @@ impl Announcements {
         Ok(content)
     }
 
-    /// Resends our announcements to a peer that has reconnected. An announcement is sent only after every operator has *endorsed* (signed)
-    /// it. Until then, this function resends the request for the peer's endorsement, if that is still missing.
+    /// Resends this node's broadcast messages (announcements) to a peer that has reconnected.
+    ///
+    /// Every operator must sign (endorse) an announcement before it is sent. If one is not fully signed yet and this peer's signature is
+    /// missing, the peer is asked again to sign it.
     pub(crate) fn resend(&self, to: PeerIndex, out: &mut Vec<Output>) {
         for ours in self.own.values() {
             let has_peer_endorsed = ours.signatures.contains_key(&to);

@@ -309,8 +309,10 @@ impl Ceremony {
         }
     }
 
-    /// Returns operators whose signatures are still missing in this stage. The list may not name all of them, but an empty list means that
-    /// no signature is missing.
+    /// Returns operators whose signatures are still missing in this stage. An empty list means that no signature is missing.
+    ///
+    /// The list can be incomplete. For example, if the stage signs several objects, it covers only the object with the most missing
+    /// signatures.
     fn missing_share_signers(&self) -> Vec<PeerIndex> {
         // This node signs the lock only after its own ledger has recorded the old shares' last epoch.
         let is_last_epoch_unrecorded = || self.handover.epoch_to_promise(&self.plan).is_some();

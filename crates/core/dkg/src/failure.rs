@@ -61,7 +61,7 @@ pub enum Cause {
         /// What is wrong with the commitment.
         problem: String,
     },
-    /// The dealer's proof of knowledge of its committed secret is invalid.
+    /// The dealer's proof of knowledge of its committed secret is invalid. The field is the validator's position in the ceremony.
     #[error("its commitment proof for validator {0} is invalid")]
     Proof(u32),
     /// The dealer has sent us a share that does not match the dealer's commitment. The field is the validator's position.
@@ -96,7 +96,7 @@ pub enum Cause {
     #[error("it reshared something other than its old key share for validator {0}")]
     OldShare(u32),
     /// At least `threshold` members have complained about the same dealer. So at least one honest member got no valid share from that
-    /// dealer.
+    /// dealer. The field is the validator's position in the ceremony.
     #[error(
         "it did not send valid key shares for validator {0}, according to so many operators that they cannot all be lying"
     )]

@@ -43,7 +43,8 @@ pub enum Input {
         /// The peer's signature of the announcement's digest.
         signature: Vec<u8>,
     },
-    /// A peer's announcement with the endorsements of all operators.
+    /// A peer has broadcast a message, such as its commitments or public keys. Every operator has signed (endorsed) it, which shows that
+    /// all of them saw the same content.
     Announced {
         /// The peer that sent the announcement.
         from: PeerIndex,

@@ -18,10 +18,10 @@ pub(crate) enum KeyGeneration {
 impl KeyGeneration {
     /// Selects the algorithm:
     ///
-    /// - New shares of existing keys always use Pedersen.
-    /// - New keys use FROST if all nodes are known to run Phalanx. The reason is that Charon's variant of Pedersen lets a few colluding
-    ///   operators choose and learn a new key.
-    /// - Otherwise, use the definition's algorithm. This includes every new cluster, which might have Charon nodes.
+    /// - A resharing always uses Pedersen.
+    /// - Adding validators to an existing cluster uses FROST if all nodes are known to run Phalanx. The reason is that Charon's variant of
+    ///   Pedersen lets a few colluding operators choose and learn a new key.
+    /// - Any other ceremony uses the definition's algorithm. This includes creating a cluster, which might have Charon nodes.
     pub(crate) fn new(plan: &Plan) -> KeyGeneration {
         if plan.is_reshare() {
             KeyGeneration::Pedersen(Box::new(Pedersen::new(plan)))

@@ -29,7 +29,8 @@ use crate::{Announcement, Cause, Digest, Failure, Output, PedersenKeys, Pedersen
 use instance::Instance;
 use received::CeremonyKeys;
 
-/// The number of validators in one batch, if all nodes run Phalanx. With Charon, a batch has one validator.
+/// How many validators' keys are generated or reshared in parallel, if all nodes run Phalanx. Charon handles one validator at a time, so
+/// ceremonies that may include Charon nodes do the same.
 const PHALANX_BATCH_SIZE: usize = 64;
 
 /// One node's state in the Pedersen key generation or resharing, for all validators.
@@ -228,7 +229,8 @@ impl Pedersen {
         self.instances.first().map(Instance::session)
     }
 
-    /// The operators whose messages are missing.
+    /// Returns the operators that key generation is waiting for right now. At first, these have yet to announce their ephemeral keys.
+    /// Later, they owe a message for the current batch of validators.
     pub(crate) fn missing(&self, plan: &Plan) -> Vec<PeerIndex> {
         if self.ceremony_keys.is_none() {
             // Key generation has not begun, because some operators have yet to announce their ephemeral keys.

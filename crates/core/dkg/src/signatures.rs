@@ -57,10 +57,10 @@ impl Signatures {
 
     /// Stores a peer's partial signatures.
     ///
-    /// Decompressing signatures is slow, so it is normally done only for the `threshold` operators that `is_in_quorum` selects. The other
-    /// operators' signatures are later recomputed from those by interpolation, where possible.
+    /// Decompressing signatures is slow, so `partials` later does it only for the `threshold` operators that `is_in_quorum` selects. It
+    /// computes the other operators' signatures by interpolation, and decompresses those only if the bytes differ.
     ///
-    /// Once this node has signed, it is idle, so it decompresses the selected signatures as they arrive.
+    /// If this node has already signed, it is idle, so it decompresses a selected operator's signatures right away.
     pub(crate) fn take(&mut self, plan: &Plan, keys: &[Keys], from: PeerIndex, set: SignatureSet) {
         let object = set.object;
         let sets = self.sets.entry(set.object).or_default();

@@ -47,7 +47,8 @@ pub(crate) struct Agreement {
     pub(crate) role: Role,
     pub(crate) started: Option<Time>,
     pub(crate) round: Round,
-    /// The peers that have led a round with enough time to propose. The current round's leader can be among them.
+    /// The leaders that have had a chance to propose: they proposed, or a quorum entered their round with at least `least_turn_ms` left.
+    /// May include the current leader. Once there are f + 1 of them, validation may become lenient (see `is_late`).
     turns: BTreeSet<PeerIndex>,
     /// The latest round for which each peer has sent a ROUND_CHANGE.
     round_changes: BTreeMap<PeerIndex, Round>,
@@ -63,13 +64,13 @@ pub(crate) struct Agreement {
     pub(crate) round_timeout: RoundTimeout,
     /// The hash of this node's own value, if the node sent a PREPARE for it in round 1 without waiting for a leader's proposal.
     pub(crate) own_vote: Option<Hash>,
-    /// True if this node sent a consensus message before it had every value that the message refers to. Peers that speak only Charon's
-    /// protocol did not get that message, so it must be resent to them.
+    /// True if a consensus message must still be sent to the peers that support only Charon's protocol. That protocol attaches every
+    /// referenced value to the message, and this node was missing one when it sent the message to the others.
     pub(crate) owes_old_peers: bool,
     /// Whether nodes may skip a round before its timer expires. If so, a high round number does not imply that much time has passed.
     may_skip: bool,
-    /// When to validate the pending values again. At this time, which can fall in the middle of a round, validation starts to tolerate
-    /// honest differences between beacon nodes.
+    /// When strict validation can end, and the pending values must be validated again. This can be in the middle of a round. Afterwards,
+    /// this node may accept a value that differs from its beacon node's view, such as an attestation to an unknown head (see `is_late`).
     pub(crate) relax_at: Option<Time>,
     /// The time until which a validator client waits for the duty.
     respond_by: Time,
@@ -84,7 +85,8 @@ pub(crate) struct OwnView {
     pub(crate) attestation: Option<AttestationData>,
     /// The status of each block that a value builds on or attests to; `None` until the beacon node responds.
     pub(crate) blocks: BTreeMap<Root, Option<BlockStatus>>,
-    /// The position of each checked block in the beacon node's chain.
+    /// How each block in `blocks` relates to the beacon node's chain: how many later blocks a proposal on it would skip, or which target
+    /// checkpoint its branch has.
     pub(crate) positions: BTreeMap<Root, BlockPosition>,
     /// The properties of the local beacon node's block, against which a leader's block is compared.
     pub(crate) block: Option<OwnBlock>,
@@ -98,16 +100,19 @@ pub(crate) struct OwnView {
     /// Why this node rejected the local beacon node's latest value.
     pub(crate) refused: Option<Reason>,
     /// For a payload attestation: the consensus round and time at which the beacon node first returned data that can no longer change.
-    /// Until then, the payload or its blobs might still arrive, which may take several rounds. The strict validation period is counted from
-    /// this point.
+    /// Until then, the payload or its blobs might still arrive, which may take several rounds.
+    ///
+    /// For some rounds after this point, the node rejects values that differ from that data (see `Agreement::is_late`).
     pub(crate) votes_since: Option<(Round, Time)>,
     /// When this node stopped waiting for its beacon node's first response with the data to sign. The request either succeeded, failed or
     /// became overdue.
     pub(crate) responded_at: Option<Time>,
     /// The time to which the block request was postponed, because this node's clock is fast.
     pub(crate) postponed_to: Option<Time>,
-    /// When the first beacon node request for the duty's data becomes overdue, at which point peers are told not to wait for this node. Not
-    /// set for a block, or if the request is part of a fan-out to several beacon nodes.
+    /// When to tell peers not to wait for this node, if its beacon node still has not responded for this duty.
+    ///
+    /// Not set for a block, because it would be too late to save the block. Also not set if several beacon nodes are queried, since
+    /// `fan_out` has its own timer.
     pub(crate) overdue_at: Option<Time>,
     /// Whether a request or a fan-out to several beacon nodes is in progress.
     pub(crate) fetching: bool,
@@ -121,10 +126,13 @@ pub(crate) struct OwnView {
     pub(crate) fan_out: FanOut,
     /// When to retry the request to the beacon node.
     pub(crate) retry_at: Option<Time>,
-    /// The number of failed requests since the last update from the beacon node.
+    /// How many retries of the request for the duty's data have been scheduled, which determines the backoff. Reset when the beacon node
+    /// announces a new head.
     failures: u32,
-    /// True if the latest beacon node request failed when the validator client was no longer waiting for this duty. Retries then use a long
-    /// fixed delay instead of the backoff, to spare a struggling beacon node.
+    /// True if the latest beacon node request failed after the validator client had stopped waiting for this duty.
+    ///
+    /// Retries continue, because the duty may still be decided, but with a long fixed delay. Otherwise every undecided duty would keep
+    /// sending frequent requests to a struggling beacon node.
     is_late: bool,
 }
 
@@ -134,8 +142,8 @@ impl OwnView {
         self.responded_at.is_some() && self.value.is_none()
     }
 
-    /// Whether this node postponed its block request, and has no block yet. A node whose clock is fast postpones the request until the slot
-    /// is about to start for a quorum of nodes.
+    /// Whether this node postponed its block request, and has no block yet. If this node's clock is ahead of its peers', its slot starts
+    /// too early. It then postpones the request until the slot is about to start by the clocks of a quorum.
     pub(crate) fn awaits_postponed_block(&self) -> bool {
         self.postponed_to.is_some() && self.value.is_none()
     }
@@ -193,8 +201,10 @@ impl Agreement {
         self.count_turn_if_open(now);
     }
 
-    /// Records a peer's ROUND_CHANGE. If that completes a quorum in the current round, the round's leader may count as having had a chance
-    /// to propose. Returns true if this adds a leader that had not been counted before.
+    /// Records a peer's ROUND_CHANGE. If a quorum has now entered the current round with enough time left, counts its leader as having had
+    /// a chance to propose. Validation may become lenient after f + 1 such leaders (see `is_late`).
+    ///
+    /// Returns true if a new leader was counted.
     fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
         if usize::from(peer.0) < self.config.peers {
@@ -205,11 +215,13 @@ impl Agreement {
         self.turns.len() > turns
     }
 
-    /// Records that the current round's leader has had a chance to propose, if a quorum has entered the round and enough time is left.
-    /// After f + 1 such leaders, validation may tolerate honest differences between beacon nodes.
+    /// Counts the current leader as having had a chance to propose, if a quorum has entered the round and at least `least_turn_ms` is left.
     ///
-    /// The timer alone does not show that a leader had this chance. Byzantine peers can withhold a proposal from one node, which then
-    /// advances through rounds alone.
+    /// Any f + 1 leaders include an honest one. After that many, this node may accept values that differ from its beacon node's view (see
+    /// `is_late`).
+    ///
+    /// Timeouts alone prove nothing. Byzantine peers can withhold a proposal from one node, so that only that node times out and changes
+    /// rounds.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
         let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
@@ -229,8 +241,9 @@ impl Agreement {
 
     /// Records the sender's round, and which nodes support which value in the message and its justification.
     ///
-    /// Returns true if a value has gained a supporter, or another leader has had a chance to propose. Either can make validation start to
-    /// tolerate differences between beacon nodes (see `is_late`).
+    /// Returns true if pending values should be validated again, because validation may have become more lenient (see `is_late`). That is
+    /// the case if a pending value has just reached f + 1 supporters or a quorum. It is also the case if a ROUND_CHANGE shows that one more
+    /// leader has had a chance to propose.
     pub(crate) fn note_message(&mut self, message: &Message, now: Time) -> bool {
         let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
@@ -253,9 +266,10 @@ impl Agreement {
             && (self.turns.len() > faults || self.values.is_vouched_for(hash))
     }
 
-    /// Returns the earliest time at which validation may tolerate honest differences between beacon nodes. Strict validation lasts for
-    /// `strict_rounds` rounds, and this is their deadline on the timer. So skipping rounds cannot shorten it. `None` if rounds cannot be
-    /// skipped.
+    /// Returns the earliest time at which this node may accept values that differ from its beacon node's view.
+    ///
+    /// This is the normal deadline of the last of the `strict_rounds`, so that skipping rounds cannot end strict validation early. Returns
+    /// `None` if rounds cannot be skipped, because counting rounds is then enough.
     fn strict_until(&self) -> Option<Time> {
         if !self.may_skip {
             return None;
@@ -274,13 +288,14 @@ impl Agreement {
         })
     }
 
-    /// Whether the instance is still in round 1. If rounds can be skipped, this stays true until round 1's deadline, even in a later round.
+    /// Whether validation should apply its rules for the first round. True in round 1. If rounds are being skipped, it is also true in
+    /// later rounds until round 1's normal deadline, because little time has passed.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST
             || (self.round_timeout.is_on && now < self.config.timer.deadline(Round::FIRST, false))
     }
 
-    /// Returns the block that this node would propose instead of a leader's.
+    /// Returns the local beacon node's block, or whether it may still arrive. Validation compares the leader's block with it.
     pub(crate) fn alternative(&self, now: Time) -> Alternative {
         match self.own.block {
             Some(block) => Alternative::Built(block),
@@ -289,8 +304,10 @@ impl Agreement {
         }
     }
 
-    /// Returns the value of a block's bid in Gwei, or `None` if the block has no builder bid. A payment that the builder only promises is
-    /// left out, until this node has checked it against the builder's limit in the builder list.
+    /// Returns the value of a block's bid in Gwei, or `None` if the block has no builder bid.
+    ///
+    /// At first, this is only the payment that the chain enforces. Once this node has checked the bid, it also includes any promised
+    /// payment, up to the amount that the builder list trusts that builder with.
     pub(crate) fn bid_gwei(&self, proposal: &eth::Proposal) -> Option<u64> {
         self.own.bids_gwei.get(&proposal.block_root()).copied().or(proposal.bid_gwei())
     }
@@ -302,7 +319,8 @@ impl Agreement {
         self.own.postponed_to.unwrap_or(self.config.timer.anchor).plus_ms(timeout_ms)
     }
 
-    /// Returns the position of a block in the local beacon node's chain.
+    /// Returns how `block` relates to the local beacon node's chain: how many later blocks a proposal on it would skip, or which target
+    /// checkpoint its branch has. Returns the default if the block has not been checked.
     pub(crate) fn position(&self, block: &Root) -> BlockPosition {
         self.own.positions.get(block).copied().unwrap_or_default()
     }

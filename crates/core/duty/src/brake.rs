@@ -77,11 +77,11 @@ impl Brake {
         self.seen.iter().chain(&self.record.slashed).copied()
     }
 
-    /// Returns the unacknowledged slashings to report to peers.
+    /// Returns the slashed validators to report to peers, except those that this node's operator has acknowledged.
     ///
-    /// These include the slashings stored in the `BrakeRecord`, even if the local beacon nodes do not show them. That is necessary because
-    /// the chain shows a slashed validator as active only for a limited time. It is safe because at least one honest operator reported each
-    /// stored slashing.
+    /// These include the slashings stored in the `BrakeRecord`, even if the local beacon nodes no longer show them. That is necessary
+    /// because a slashing is detected only while the validator is still active, and it soon exits. It is safe because at least one honest
+    /// operator reported each stored slashing.
     pub fn report(&self) -> BTreeSet<ValidatorIndex> {
         let known = self.seen.union(&self.record.slashed);
         known
@@ -131,11 +131,11 @@ impl Brake {
         candidates.iter().filter(is_new).filter(|index| reporters(index) >= self.needed).copied().collect()
     }
 
-    /// Stops all duties (engages the brake) if there are `confirmed` slashings, and stores those validators. Returns true if this added a
-    /// validator to the persistent `BrakeRecord`.
+    /// Stops all duties (engages the brake) and stores the `confirmed` validators, if there are any. These are the validators that enough
+    /// operators have reported as slashed. Returns true if this added a validator to the persistent `BrakeRecord`.
     ///
-    /// While engaged, the brake also stores every slashing seen locally. The operator can then acknowledge them all at once, even if there
-    /// are more than `MOST_REPORTED_SLASHINGS`.
+    /// While engaged, the brake also stores every slashing that the local beacon nodes show, even without reports from peers. The operator
+    /// can then acknowledge them all at once, although each report holds at most `MOST_REPORTED_SLASHINGS`.
     fn engage(&mut self, confirmed: Vec<ValidatorIndex>) -> bool {
         let before = self.size();
         self.is_engaged |= !confirmed.is_empty();

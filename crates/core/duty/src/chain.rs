@@ -137,8 +137,8 @@ pub(crate) fn payload_attestation_due(slot: Slot, window: &Window) -> Time {
     Time(window.slot_start(slot).0.saturating_add(window.spec().payload_attestation_due_ns()))
 }
 
-/// Whether it is still worth waiting for the block of `slot`. If that block arrived at `now`, there would be time to make its payload
-/// attestations.
+/// Returns true while it is still worth waiting for the block of `slot`. That is until shortly after the slot's payload attestations are
+/// due, when it becomes too late to make them.
 pub(crate) fn may_block_still_come(slot: Slot, now: Time, window: &Window) -> bool {
     now < payload_attestation_due(slot, window).plus_ms(PAYLOAD_GRACE_MS)
 }

@@ -1,15 +1,15 @@
 //! Checks the node's clock against the machine's wall time, the peers' clocks and the head of the chain.
 //!
-//! The node's clock is monotonic and tracks wall time only in small steps. The two diverge after the machine sleeps, or when wall time is
-//! set incorrectly. One table of peer clock measurements drives five decisions:
+//! The node keeps its own clock, which is set from wall time at startup. It is monotonic, and follows wall time only in small steps. The
+//! two diverge after the machine sleeps, or when wall time is set incorrectly. Measurements of the peers' clocks drive five decisions:
 //!
-//! | decision | condition |
-//! |---|---|
-//! | The rollback check may rely on the time | f + 1 peers are within a quarter of a slot, and the head is recent |
-//! | Warn the operator | most peers are more than a second away from wall time or from the node's clock |
-//! | A block may be requested | the slot is about to start for a quorum of nodes |
-//! | The node's clock jumps forward | it is behind by less than a slot, and f + 1 peers agree with this machine's wall time |
-//! | Restart to adopt wall time | wall time has long been a slot or more away, and the peers do not contradict it |
+//! - The startup check for a rolled-back slashing database may rely on the clock once f + 1 peers are within a quarter of a slot of it, and
+//!   the head is recent.
+//! - The operator is warned if most peers are more than a second away from wall time or from the node's clock.
+//! - A block request waits until the slot is about to start by the clocks of a quorum of nodes.
+//! - The node's clock jumps forward to wall time if it is behind by less than a slot, and f + 1 peers agree with wall time.
+//! - The node restarts to reset its clock if it stays a slot or more away from wall time, unless most peers show that wall time is wrong.
+//!   This takes 10 seconds if f + 1 peers agree with wall time, and 90 otherwise.
 
 use std::collections::BTreeMap;
 
@@ -25,17 +25,20 @@ const WARNING_NS: i64 = 1_000_000_000;
 /// gradually, and would need ten seconds to make up this much.
 const LAG_NS: i64 = 500_000_000;
 
-/// The interval, in seconds, at which the peers' clocks are remeasured while the node's monotonic clock is behind wall time. It is counted
-/// in clock checks, which run once per second.
+/// The interval, in seconds, at which the peers' clocks are remeasured while the node's own clock lags behind wall time, as after a short
+/// suspend. The node's clock may jump forward only once peers confirm wall time. The interval is counted in clock checks, which run once
+/// per second.
 const BETWEEN_MEASUREMENTS: u32 = 10;
 
-/// How many consecutive comparisons must find wall time and the node's clock far apart before the node restarts. This gives an operator
-/// time to correct a wrong setting.
+/// For how many seconds the node's own monotonic clock must stay a slot or more away from wall time before the node restarts to reset it.
+/// This gives an operator time to correct a wrongly set system clock. It is counted in clock checks, which run once per second.
 const COMPARISONS: u32 = 10;
 
-/// For how many seconds the node's monotonic clock may stay far from wall time, if too few peers confirm that wall time is right. The node
-/// then restarts to adopt wall time anyway. This is counted in consecutive clock checks, one per second. The peers' clocks are measured
-/// immediately, and then once a minute.
+/// Replaces `COMPARISONS` if too few peers confirm that wall time is right. The node's own monotonic clock is set from wall time at
+/// startup. If the two stay a slot or more apart for this many seconds, the node restarts to reset its clock, unless most measured peers
+/// show that wall time is wrong.
+///
+/// The peers' clocks are measured as soon as the gap appears, and then once a minute.
 const COMPARISONS_WITHOUT_PEERS: u32 = 90;
 
 /// A measurement of a peer's clock. All values are nanoseconds.
@@ -102,12 +105,12 @@ pub(crate) struct Clocks {
     /// How far wall time is ahead of the node's clock, in nanoseconds.
     wall_ahead_ns: i64,
     gap: Gap,
-    /// For how many consecutive checks the difference between the node's clock and wall time has stayed in its current class, `Gap::Lag` or
-    /// `Gap::Wide`. Zero while it is `Gap::Small`.
+    /// For how many consecutive checks `gap` has been unchanged, while the node's own monotonic clock and wall time are too far apart. Zero
+    /// while they are close (`Gap::Small`).
     apart: u32,
     /// The slot of the beacon node's head.
     head: Option<Slot>,
-    /// When the time was first confirmed.
+    /// When f + 1 peers and the chain head first confirmed the node's clock. See `is_confirmed`.
     confirmed_at: Option<Time>,
 }
 
@@ -143,8 +146,8 @@ impl Clocks {
 
     /// Records a peer's clock offset from the timestamp of one of its messages.
     ///
-    /// This estimate is rough, because the message's unknown delay makes the peer's clock look earlier. So it is used only to confirm the
-    /// time for the slashing database's rollback check, where an error in that direction is safe.
+    /// This estimate is rough, because the message's unknown delay makes the peer's clock look earlier. So it only decides whether the peer
+    /// agrees with the node's clock (`agrees`), which the slashing database's rollback check needs. It is never used to adjust the clock.
     pub(crate) fn set_clock(&mut self, peer: PeerIndex, ahead_ns: i64) {
         self.peers.entry(peer).or_default().distance_ns = Some(ahead_ns.unsigned_abs());
     }
@@ -153,10 +156,10 @@ impl Clocks {
         self.head = Some(slot);
     }
 
-    /// Forgets a disconnected peer's clock, which may be adjusted before the peer returns.
+    /// Forgets a disconnected peer's clock, which may be adjusted before the peer returns. Only `is_for_wall_time` is kept.
     ///
-    /// Only `is_for_wall_time` is kept, which records whether the peer agreed with this machine's wall time. Otherwise a short network
-    /// outage would erase the evidence that wall time is wrong, and the node would restart and set its clock to the wrong time.
+    /// If the node's own monotonic clock stays far from wall time, the node restarts to adopt wall time, unless peers show that wall time
+    /// is wrong. `is_for_wall_time` is that evidence. If a short network outage erased it, the node would adopt the wrong time.
     pub(crate) fn forget(&mut self, peer: PeerIndex) {
         if let Some(PeerClock { is_for_wall_time: side @ Some(_), .. }) = self.peers.remove(&peer) {
             self.peers.insert(peer, PeerClock { is_for_wall_time: side, ..PeerClock::default() });
@@ -174,7 +177,9 @@ impl Clocks {
         self.peers.keys().filter(|peer| self.agrees(**peer, window)).count() > faults
     }
 
-    /// Whether f + 1 peers agree with the node's clock, and the head of the chain is neither in the future nor more than an epoch old.
+    /// Whether the peers and the chain confirm that the node's clock is right. More than `faults` peers must agree with it, so that one of
+    /// them is honest. By that clock, the head must also be neither in the future nor more than an epoch old, since either suggests a wrong
+    /// clock.
     fn is_confirmed(&self, faults: usize, now: Time, window: &Window) -> bool {
         let present = window.slot_at(now).0;
         let oldest = present.saturating_sub(window.spec().slots_per_epoch);
@@ -182,8 +187,10 @@ impl Clocks {
         has_head && self.is_plausible(faults, window)
     }
 
-    /// Returns when the node's clock was first found to agree with f + 1 peers and the chain head, or `None` if that has not happened yet.
-    /// The result stays valid, because any later jump of the clock is forward, to a time that peers confirm.
+    /// Returns when the peers and the chain head first confirmed the node's clock (see `is_confirmed`), or `None` if they have not yet.
+    ///
+    /// The confirmation never expires. The node keeps its own monotonic clock, which does not follow jumps of the system clock. It only
+    /// jumps forward, to a time that peers confirm.
     pub(crate) fn confirmed_at(&mut self, faults: usize, now: Time, window: &Window) -> Option<Time> {
         if self.confirmed_at.is_none() && self.is_confirmed(faults, now, window) {
             self.confirmed_at = Some(now);

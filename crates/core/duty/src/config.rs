@@ -44,7 +44,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Whether the cluster has a builder list that applies in this fork. If so, every node accepts bids regardless of its own setting.
+    /// Whether the cluster has a builder list that applies in this fork. If so, every node accepts bids, even one with `builder-api` off
+    /// (`takes_builders`).
     pub(crate) fn lists_builders(&self, fork: Fork) -> bool {
         fork >= Fork::Gloas && !self.builders.builders.is_empty()
     }

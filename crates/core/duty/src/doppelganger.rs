@@ -1,16 +1,18 @@
 //! Doppelganger protection: checks that no other client is still attesting with keys that were split for the cluster.
 //!
 //! The ledger cannot see such a client. So the node signs no attestations or blocks until its beacon node has seen no attestation from the
-//! validators for several consecutive epochs. The check also ends when f + 1 peers sign attestations: one of them is honest, so it has
-//! finished its own check or its operator has disabled it. From then on the attestations on chain are the cluster's own, and this node
-//! would wait forever.
+//! validators for several consecutive epochs.
 //!
-//! A node restored from a backup also runs the check, because its key shares may have been replaced since the backup. Replaced shares get
-//! an expiry epoch, but the backup would not contain it.
+//! The check also ends when f + 1 peers sign attestations. One of them is honest, so it has finished its own check or its operator has
+//! disabled it. From then on the cluster's own attestations appear on chain, and this node would wait forever.
 //!
-//! For a restored node, f + 1 signing peers are not enough, because honest peers may be using the same expired shares. It needs verified
-//! signatures from a threshold of peers. Those peers can already sign for the validators on their own, so one more signer adds no risk. A
-//! peer whose shares have an expiry epoch does not count: it will stop at that epoch, whereas this node would keep signing.
+//! A node restored from a backup also runs the check, because a resharing may have replaced its key shares. A resharing gives the old
+//! shares a last epoch in which they may sign, but an earlier backup does not contain that limit.
+//!
+//! For a restored node, f + 1 signing peers are not enough, because those peers may be honest but have the same outdated shares. It needs
+//! verified signatures from a threshold of peers. That many can already sign for the validators without this node, so it adds no risk by
+//! joining them. A peer that has stored a last epoch for its shares does not count: it will stop then, whereas this node would keep
+//! signing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,8 +55,8 @@ pub struct DoppelgangerCheck {
     sampled: BTreeMap<PeerIndex, Slot>,
     /// For each peer, the latest epoch in which it signed with its key share from this node's cluster lock.
     verified: BTreeMap<PeerIndex, Epoch>,
-    /// The peers that may know that this node's key shares have been replaced. A node restored from a backup may have missed that
-    /// replacement, so these peers' signatures do not count towards ending its doppelganger check.
+    /// The peers whose signatures do not count towards ending a restored node's check, because they may have stored an expiry epoch for
+    /// their key shares. Such a peer will stop signing with those shares. This node's backup has no expiry epoch, so it would continue.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -63,8 +65,11 @@ pub struct DoppelgangerCheck {
 pub enum DoppelgangerEnd {
     /// The beacon node has seen no attestation from any of the validators for the required number of consecutive epochs.
     Quiet,
-    /// Enough peers are signing attestations, so the attestations on chain are the cluster's own. This normally takes f + 1 peers. A node
-    /// restored from a backup needs a threshold of peers.
+    /// Enough peers are signing attestations. The cluster's own attestations will now appear on chain, so waiting for epochs without any
+    /// would never end.
+    ///
+    /// This normally takes f + 1 peers, so that an honest one is past its own check. A node restored from a backup needs a threshold of
+    /// peers, because a smaller group may have the same outdated key shares as it has.
     PeersSign,
 }
 
@@ -116,8 +121,12 @@ impl DoppelgangerCheck {
         self.quiet_epochs >= self.needed_epochs
     }
 
-    /// Records that a peer has sent partial attestation signatures. `faults` is f, the number of faulty nodes tolerated. Returns true if
-    /// the check is over because more than f peers are signing, so that an honest one is past its own check. Always false after a restore.
+    /// Records that a peer has sent partial attestation signatures. `faults` is f, the number of faulty nodes tolerated.
+    ///
+    /// Returns true if the check is over because more than f peers are signing. One of them is honest, and its check covered the same
+    /// validators.
+    ///
+    /// Always false after a restore, when the check must also show that this node's key shares are current. See `note_verified_peer`.
     pub(crate) fn note_signing_peer(&mut self, peer: PeerIndex, faults: usize) -> bool {
         self.signing_peers.insert(peer);
         !self.is_restored && self.signing_peers.len() > faults
@@ -139,22 +148,26 @@ impl DoppelgangerCheck {
     /// Records that the peer signed an attestation with its key share from this node's cluster lock.
     ///
     /// Returns true if the doppelganger check is over, because `threshold` peers have done so in `epoch`. Those peers can already sign for
-    /// the validators on their own, so it is safe for this node to join them. Peers that may know of an expiry of these shares (`doubted`)
-    /// do not count.
+    /// the validators on their own, so it is safe for this node to join them.
+    ///
+    /// Peers in `doubted` do not count. They may be due to stop using these shares after a resharing that this node missed.
     pub fn note_verified_peer(&mut self, peer: PeerIndex, epoch: Epoch, threshold: usize) -> bool {
         self.verified.insert(peer, epoch);
         let signers = self.verified.iter().filter(|(_, signed)| **signed == epoch);
         signers.filter(|(peer, _)| !self.doubted.contains(peer)).count() >= threshold
     }
 
-    /// Sets the peers that may know that this node's key shares have been replaced. A node restored from a backup may have missed that
-    /// replacement, so these peers' signatures do not count towards ending its doppelganger check.
+    /// Sets the peers whose signatures do not count towards ending a restored node's check. These peers have stored an expiry epoch for
+    /// their key shares, or have not reported their cluster lock yet.
+    ///
+    /// Such a peer may be about to switch to new shares. This node's backup has no expiry epoch, so it would keep signing with the old
+    /// ones.
     pub fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
         self.doubted = peers;
     }
 
-    /// Returns the reason to report for duties that the doppelganger check holds back. It is one of slashing protection's reasons, because
-    /// attestations are stopped at that step. Other duties report the same reason.
+    /// Returns the reason to report for duties that the doppelganger check holds back. The check blocks attestations at the slashing
+    /// protection step, so it reuses a slashing protection reason, for all kinds of duty.
     pub(crate) fn reason(&self) -> Reason {
         if self.is_restored { Reason::LedgerUnwitnessed } else { Reason::LedgerRefused }
     }

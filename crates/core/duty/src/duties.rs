@@ -62,8 +62,10 @@ impl Duties {
         self.get(&duty)?.signatures.signature(assignment)
     }
 
-    /// Returns the duties that match the predicate `is_meant`. For speed, searches only the duties that may be waiting: for a timer, for
-    /// slashing protection, or to answer a validator client. Recently modified duties are included too.
+    /// Returns the duties in the `waiting` set that match the predicate `is_meant`. For speed, other duties are not searched.
+    ///
+    /// That set has every duty that is waiting for a timer or for slashing protection, or that holds a validator client's request. It also
+    /// has any duty modified since the set was last pruned.
     pub(crate) fn waiting(&self, is_meant: impl Fn(&DutyState) -> bool) -> Vec<Duty> {
         self.waiting_states().filter(|(_, state)| is_meant(state)).map(|(duty, _)| duty).collect()
     }

@@ -114,7 +114,9 @@ impl DutyKind {
         matches!(self, DutyKind::Proposer | DutyKind::Attester)
     }
 
-    /// Whether round 1 needs no leader in the fast protocol: beacon nodes with the same view return the same value for such a duty.
+    /// Whether Phalanx's own consensus protocol (`Protocol::Fast`) runs round 1 of this duty without a leader, with each node voting for
+    /// its own value. True for attestations and payload attestations, because beacon nodes with the same view of the chain return the same
+    /// data for them.
     pub const fn is_leaderless_at_first(self) -> bool {
         matches!(self, DutyKind::Attester | DutyKind::PayloadAttestation)
     }

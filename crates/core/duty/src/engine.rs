@@ -85,7 +85,8 @@ pub struct Holdings {
     pub requests: usize,
     /// The number of worker jobs in progress, such as verifying or combining signatures.
     pub jobs: usize,
-    /// The peers' watermarks, one for each validator and peer.
+    /// The number of stored peer watermarks, one for each validator and peer. A watermark holds the highest epochs and slots that the peer
+    /// has signed.
     pub peer_watermarks: usize,
 }
 
@@ -134,7 +135,8 @@ pub struct Engine {
     config: Config,
     window: Window,
     now: Time,
-    /// When this process started. The node does not vote in instances that may have started earlier.
+    /// When this process started. The node does not vote in consensus instances that may have started earlier, because it could contradict
+    /// votes that its previous process sent.
     began: Time,
     /// When this node first connected to a peer.
     first_connected: Option<Time>,
@@ -158,7 +160,8 @@ pub struct Engine {
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
     announced: statuses::Announced,
-    /// For each duty kind, how many times the round timeout had to double in the latest decided instance.
+    /// For each duty kind, how many times its next consensus instance doubles the base round timeout from the start. The timeout doubles
+    /// when rounds keep timing out. Carrying the count over saves each instance from losing the same rounds on a slow network.
     doublings: BTreeMap<DutyKind, u32>,
     /// For each peer that has reported it: whether the peer accepts several sync contributions for one validator.
     plural_readers: BTreeMap<PeerIndex, bool>,
@@ -343,8 +346,8 @@ impl Engine {
         self.duties.forget_cached_times();
     }
 
-    /// Adds the known duties that a beacon node's response omits, as [`Input::Resolved`] does. For code outside the engine that also uses
-    /// the response.
+    /// Extends `duties`, a beacon node's response, with the duties that it lacks but an earlier response listed under the same dependent
+    /// root. The engine does the same on [`Input::Resolved`]. Call this so that code outside the engine sees the same duties.
     pub fn add_omitted_duties(&self, duties: &mut crate::EpochDuties) {
         self.schedule.add_omitted(duties);
     }

@@ -37,7 +37,7 @@ pub enum EngineEvent {
     SkipRequested {
         /// The duty.
         duty: Duty,
-        /// The round to skip.
+        /// The consensus round that this node asked its peers to end early.
         round: Round,
         /// The round's leader.
         leader: PeerIndex,
@@ -92,7 +92,7 @@ pub enum EngineEvent {
     ValueMissing {
         /// The duty.
         duty: Duty,
-        /// The value's hash.
+        /// The hash of the consensus value that no peer sent.
         value: Hash,
         /// The peers that delivered votes for the value but did not respond to the request for it.
         senders: Vec<PeerIndex>,
@@ -198,13 +198,15 @@ pub enum EngineEvent {
         /// The agreed ranking of the versions, protocols and block types that enough nodes support.
         common: Arc<CommonPriorities>,
     },
-    /// Another client attested with some validators' full keys, so the doppelganger check starts over.
+    /// The doppelganger check saw validators attest, so another client appears to be signing with their full, unsplit keys. The node keeps
+    /// running without signing, and restarts its count of epochs without attestations.
     DoppelgangerFound {
         /// The epoch of the attestations.
         epoch: Epoch,
         /// The validators that attested.
         validators: BTreeSet<GroupKey>,
-        /// For how many consecutive epochs the validators must now not be seen attesting before the doppelganger check ends.
+        /// The configured length of the doppelganger check. It ends after this many consecutive epochs in which none of the validators
+        /// attests.
         epochs: u64,
     },
     /// The doppelganger check has ended, and the node signs from now on.
@@ -255,7 +257,8 @@ pub enum EngineEvent {
 pub enum SkipCause {
     /// The leader is disconnected, silent, or has nothing to propose.
     LeaderAbsent,
-    /// In a round without a leader, the nodes' values differ so that none can reach a quorum.
+    /// The nodes voted for different values in round 1, and none of the values can reach a quorum. This applies to attestations and payload
+    /// attestations in the fast protocol, where round 1 has no leader and each node votes for its own data.
     ViewsDiffer,
     /// This node has refused the leader's value.
     ValueRefused,
@@ -282,8 +285,8 @@ pub enum DutyFault {
     Consensus(qbft::FaultKind),
     /// The peer introduced too many distinct values in one consensus instance. The limit is twice the number of nodes.
     TooManyValues,
-    /// The consensus values that the peer introduced in undecided duties total more than [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES)
-    /// bytes.
+    /// The peer exceeded its memory quota for consensus values, [`MOST_NAMED_BYTES`](crate::MOST_NAMED_BYTES) bytes across all undecided
+    /// duties. Each value is charged to the first peer that signed a vote for it.
     TooLargeValues,
     /// The peer signed for a validator outside the cluster.
     ForeignValidator,
@@ -291,7 +294,7 @@ pub enum DutyFault {
     ForeignShare,
     /// The peer signed a message that does not belong to the duty.
     OtherDuty,
-    /// The peer sent a partial signature after its key share had already signed a different message, or had produced an invalid signature.
+    /// The peer sent a second partial signature for the same duty and validator. Its earlier one was different, or was found to be invalid.
     ConflictingPartial,
     /// The peer keeps signing exits for the same validator.
     TooManyExits,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use eth::Proposal;
 use qbft::PeerIndex;
 
-/// The full (unblinded) blocks known for one proposer duty. They are kept after consensus decides, because the decided block may be this
-/// node's own even if another leader proposed it.
+/// The full (unblinded) blocks known for one proposer duty. They are kept after consensus decides, whichever node led the deciding round.
+/// QBFT can make a later leader re-propose this node's blinded block, and only this node has its payload.
 #[derive(Debug, Default)]
 pub(crate) struct WholeBlocks {
     /// The full version of the block that this node blinded, with its payload and blobs.

@@ -42,8 +42,9 @@ pub enum Input {
     /// Whether more than f peers indicate that this node's key shares have been replaced. While true, the node signs no attestations or
     /// blocks.
     SharesContradicted(bool),
-    /// The peers to ignore in the doppelganger check after a restore from backup. Peers' attestations can normally end that check. But
-    /// these peers may know that the restored key shares have since been replaced, so their attestations do not count.
+    /// The peers to ignore in the doppelganger check after a restore from backup. Peers' attestations can normally end that check, because
+    /// they show that the cluster still uses the restored key shares. But these peers' shares have, or may have, an expiry epoch that the
+    /// backup lacks. They would stop signing with those shares at that epoch, whereas this node would continue.
     DoubtedPeers(BTreeSet<PeerIndex>),
     /// All of the cluster's validators that the beacon nodes show as recently slashed. Sent whenever the set changes.
     Slashed(BTreeSet<ValidatorIndex>),
@@ -372,8 +373,8 @@ pub struct ProposerSlot {
 /// Whether the local beacon node knows a block and has verified it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockStatus {
-    /// The beacon node does not know the block. Also used for a block that the duty is not allowed to build on or attest to, such as one
-    /// from a later slot.
+    /// The beacon node does not know the block, or the request failed. Also used if the block's slot is later than the duty's slot, because
+    /// the duty cannot build on or attest to such a block.
     Unknown,
     /// The beacon node knows the block, but its execution client has not verified the payload yet. This is not enough to sign.
     Optimistic,
@@ -393,15 +394,16 @@ pub struct BlockPosition {
     /// For a proposed block's parent: how many verified blocks the chain has after it and before the duty's slot, capped at
     /// [`BlockPosition::MOST_LATER_BLOCKS`].
     pub later_blocks: u8,
-    /// For an attestation's head block: the root of the target checkpoint on that block's branch. `None` if the beacon node's own head has
-    /// the same target.
+    /// For the head block of a proposed attestation: the root of the target checkpoint on that block's branch. The target is the branch's
+    /// latest block at or before the first slot of the duty's epoch, and may be the head block itself.
     ///
-    /// The target is the branch's latest block at or before the first slot of the duty's epoch. It may be the head block itself.
+    /// `None` if the branch joins the beacon node's canonical chain after that slot, so that both have the same target.
     pub checkpoint: Option<Root>,
 }
 
 impl BlockPosition {
-    /// The cap on `later_blocks`, the number of blocks that a proposal would skip. Validation treats all higher counts like this one.
+    /// The cap on `later_blocks`, which counts the canonical blocks that a proposed block would orphan by building on an older parent.
+    /// Validation treats all higher counts like this one.
     pub const MOST_LATER_BLOCKS: u8 = 2;
 }
 
@@ -476,8 +478,10 @@ pub enum ClientQuery {
         /// The slot.
         slot: Slot,
     },
-    /// Requests the head block for sync committee members to sign. The engine responds at once, unless the messages are due and the slot's
-    /// block has not arrived.
+    /// Requests the head block for sync committee members to sign.
+    ///
+    /// If the messages are due and the slot's block has not arrived, the nodes may have different heads. The engine then delays its
+    /// response briefly, to choose the same head as its peers. In all other cases it responds at once.
     SyncHead {
         /// The current slot.
         slot: Slot,

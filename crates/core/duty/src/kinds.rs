@@ -129,8 +129,11 @@ pub(crate) struct Proposed<'a> {
     pub(crate) is_late: bool,
     /// Whether f + 1 peers have prepared the value, so that an honest peer has accepted it.
     pub(crate) is_vouched_for: bool,
-    /// Whether the value is attestation data with an acceptable target that differs from this node's. The local beacon nodes must have that
-    /// target now, or have had it before the epoch's first block arrived.
+    /// Whether the value is attestation data whose target is acceptable, although it differs from the target in the data that this node
+    /// fetched. Targets differ when an epoch's first block is late.
+    ///
+    /// The target is acceptable if the local beacon nodes have since moved to it. A target that they had before that block arrived is
+    /// acceptable only if a quorum has already voted for the value.
     pub(crate) is_target_tolerated: bool,
 }
 

@@ -9,7 +9,8 @@ use qbft::PeerIndex;
 /// because another node takes over whenever a leader is slow.
 const LEAST_EXCESS: usize = 2;
 
-/// How many of the cluster's recent blocks a node has led, compared with how often it was its turn.
+/// Compares two counts over the cluster's recent blocks: how many were first proposed by this consensus leader, and how many the leader
+/// rotation assigned to it. They differ when one node takes over another's turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderShare {
     /// The node whose blocks as consensus leader are counted here.

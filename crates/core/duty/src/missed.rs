@@ -21,8 +21,8 @@ pub(crate) struct Progress {
     /// The beacon node that reported the duties was missing blocks, so its duties may differ from the peers' and the chain's. This can
     /// change the reason for a miss to `DutiesUnknown`.
     ///
-    /// Set only when reporting a missed duty, not when explaining a failed request to the validator client. The client would get
-    /// `DutiesUnknown` as a server error, so the node would seem to be failing even if it merely had no aggregate to return.
+    /// Always false when the `Progress` is built to explain a failed validator client request. The client receives `DutiesUnknown` as a
+    /// server error. The node would then look broken even in harmless cases, such as having no aggregate to return.
     pub(crate) duties_from_lagging_node: bool,
     /// How many different roots the shares have signed.
     pub(crate) roots: usize,

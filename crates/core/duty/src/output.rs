@@ -31,8 +31,9 @@ pub enum Output {
         duty: Duty,
         /// The parameters of the request.
         what: Fetch,
-        /// The latest announced head. If the `source` field names a beacon node, this is that beacon node's head. Pass it to the functions
-        /// in [`crate::chain`].
+        /// The latest announced head: that of the beacon node in `source`, or the head that this node follows if `source` is `None`. Pass
+        /// it to `block_to_verify` in [`crate::chain`], which skips the check for an optimistic block if the fetched value is based on this
+        /// head and the head is verified.
         head: Option<Head>,
         /// The only beacon node to query, with a timeout of [`crate::chain::CHECKPOINTS_TIMEOUT_MS`] for attestation data. If `None`, query
         /// the beacon nodes in rank order.
@@ -78,7 +79,8 @@ pub enum Output {
         what: Publication,
     },
 
-    /// Sign a consensus message and send it. A broadcast must also be fed back to the engine immediately as `Consensus`.
+    /// Sign a consensus message and send it. If it goes to all peers, also pass the signed message back to the engine immediately as
+    /// `Input::Consensus`. That is how the engine counts this node's own vote.
     Send {
         /// The receivers.
         to: To,
@@ -127,8 +129,9 @@ pub enum Output {
     /// resets it to wall time.
     Restart,
 
-    /// Request the highest signatures that a peer has seen from this node; respond with `WatermarkReply` or `WatermarksUnsupported`, or
-    /// not at all.
+    /// Ask a peer for the highest epochs and slot that it has seen this node sign. Respond with `WatermarkReply`, or with
+    /// `WatermarksUnsupported` if the peer does not support the query. If the request fails, do not respond: the engine repeats the query
+    /// regularly.
     WatermarkQuery {
         /// The peer.
         to: PeerIndex,
@@ -213,7 +216,8 @@ pub enum Output {
 /// every start. The engine requests its deletion once the check is no longer needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marker {
-    /// The doppelganger check has not ended.
+    /// The marker file that exists during a doppelganger check. It makes the node run the check again if it restarts before the check has
+    /// ended.
     Doppelganger,
     /// The slashing ledger was created when this node replaced a Charon node, so it may lack that node's last signatures. The marker is
     /// deleted once the ledger has passed the rollback check.
@@ -232,7 +236,8 @@ pub enum To {
 /// The parameters of a request to the beacon node for a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fetch {
-    /// Attestation data for these validators; `pubkey` is the group key.
+    /// Attestation data for the validators with these duties. Each `AttesterDuty::pubkey` is the validator's own public key, not that of a
+    /// key share.
     Attestation(Vec<AttesterDuty>),
     /// A block.
     Block {

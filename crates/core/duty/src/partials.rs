@@ -102,7 +102,8 @@ pub(crate) enum Added {
     New,
     /// The signature was already stored.
     Known,
-    /// The share has already signed a different message, or produced an invalid signature.
+    /// The signature was rejected, because the same key share has already sent one for this validator and duty. The earlier signature was
+    /// different, or was found to be invalid.
     Conflicting,
     /// The signature was rejected, because the key share has reached this duty's limit on how many validators (or subcommittees) it may
     /// sign for.
@@ -200,8 +201,11 @@ impl PartialSignatures {
         });
     }
 
-    /// Shrinks each published entry to save memory. Only the group signature and the root that each key share signed are kept. Used for
-    /// attestations that will not be resent.
+    /// Saves memory by dropping the partial signatures and messages of each validator whose attestation has been published. Two things are
+    /// kept per validator: the combined signature, and a list of which key share signed which root. A validator with an invalid partial
+    /// signature is left as it is.
+    ///
+    /// Used for attestations that will not be resent.
     pub(crate) fn keep_only_signers(&mut self) {
         self.settle(|assignment, gathered| {
             if !gathered.is_published || !gathered.culprits.is_empty() {
@@ -214,7 +218,9 @@ impl PartialSignatures {
     }
 
     /// Saves memory by replacing validators' collected partial signatures with a compact record of the combined signature. `remains`
-    /// returns that record for an entry, or `None` to keep the entry in full. Only the first call of this method has an effect.
+    /// returns that record for a validator, or `None` to keep its partial signatures.
+    ///
+    /// The records are built once, when the duty is over. Later calls do nothing, so a validator that was kept in full stays that way.
     fn settle(&mut self, remains: impl Fn(Assignment, &Gathered) -> Option<Settled>) {
         if self.settled.is_none() {
             let mut settled = Vec::with_capacity(self.assignments.len());
@@ -470,8 +476,11 @@ impl PartialSet {
         PartialSet { duty, partials: BTreeMap::from([(key, partial)]) }
     }
 
-    /// Splits the signatures into as many sets as are needed. A set has at most one signature per validator, so a validator's
-    /// signatures for several subcommittees go into separate sets, the last subcommittee first (docs/protocol/wire.md 5.4).
+    /// Splits the signatures into sets with at most one signature per validator. A validator in several sync subcommittees appears in
+    /// several sets.
+    ///
+    /// The first set has each validator's highest subcommittee, the second set the next highest, and so on. Older Charon versions handle
+    /// only the highest subcommittee, and are sent only the first set (docs/protocol/wire.md 5.4).
     pub(crate) fn of(duty: Duty, partials: Vec<(GroupKey, Partial)>) -> Vec<PartialSet> {
         let mut validators: BTreeMap<GroupKey, BTreeMap<SubcommitteeIndex, Partial>> = BTreeMap::new();
         for (key, partial) in partials {

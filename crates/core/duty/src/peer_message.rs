@@ -90,7 +90,8 @@ pub struct PeerStatus {
     /// Whether the sender's latency is too high for a round to finish within the standard QBFT timer, even with the fastest peers that make
     /// a quorum.
     pub has_slow_lines: bool,
-    /// Whether the sender will shut down within seconds. It then also clears `votes_from`, which is all that older releases read.
+    /// Whether the sender will shut down within seconds. Older releases ignore this field, so the sender also sets `votes_from` to `None`,
+    /// which tells them that it no longer votes.
     pub is_leaving: bool,
     /// When the status was sent, by the sender's clock.
     pub sent_at: Time,
@@ -113,7 +114,8 @@ pub struct SyncHead {
     pub slot: Option<Slot>,
 }
 
-/// Which protocol the cluster uses, as seen by this node. It uses the fast protocol while `old_peers` is empty.
+/// The facts that decide which protocol the cluster uses, as seen by this node. The cluster uses Phalanx's own *fast protocol* unless a
+/// connected peer speaks only Charon's protocol. `old_peers` lists such peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterProtocol {
     /// The connected peers that speak only Charon's protocol.

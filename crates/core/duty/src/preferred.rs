@@ -72,8 +72,10 @@ impl Preferred {
     /// Earlier releases and validator clients do not use the scheduled limit, and a peer's beacon node may have a different schedule. Only
     /// the registered limit is known to all nodes, and preferences with that limit are better than none.
     ///
-    /// Peers that signed the scheduled limit are not counted, because their signatures may be invalid. Call this only after the peers have
-    /// had time to sign. Otherwise the result depends only on the fastest peer.
+    /// One such peer is enough, even if other peers have signed `wanted`. Their signatures may be invalid, so only publication shows that
+    /// `wanted` has reached the threshold.
+    ///
+    /// Call this only after the peers have had time to sign. Otherwise the result depends only on the fastest peer.
     pub fn gives_way(&self, wanted: &ProposerPreferences) -> bool {
         let has_other_limit = |signed: &ProposerPreferences| {
             signed != wanted

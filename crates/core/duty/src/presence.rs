@@ -13,14 +13,18 @@ pub(crate) const STATUS_INTERVAL_MS: i64 = 1_000;
 /// A peer is absent once it has sent no status for this long, which allows one status to be missing.
 const SILENCE_MS: i64 = 2_500;
 
-/// The round-trip time assumed for a peer until it has been measured. It gives an initial round timeout of one second.
+/// The network round-trip time assumed for a peer until it has been measured. The timeout for a consensus round is three round trips plus
+/// 100 ms, so it starts at one second.
 const ASSUMED_ROUND_TRIP_NS: i64 = 300_000_000;
 
 /// Measured round-trip times are capped at this value.
 const LONGEST_ROUND_TRIP_NS: i64 = 3_000_000_000;
 
-/// Links count as slow if the round timeout derived from them exceeds this value, which corresponds to a round trip of 800 ms. On slower
-/// links, a proposal no longer arrives within the one second that the QBFT timer allows per round.
+/// The limit above which network links count as slow. It is compared with this node's estimate of how long a consensus round can take:
+/// three round trips plus 100 ms. So it corresponds to a round trip of 800 ms.
+///
+/// The standard QBFT timer is separate from that estimate, and allows a fixed one second per round. On slower links, a leader's proposal no
+/// longer arrives in that time.
 pub(crate) const SLOW_ROUND_NS: i64 = 2_500_000_000;
 
 /// A peer's round-trip time is the median of this many samples, so that one status queued behind a block has no effect.
@@ -108,10 +112,11 @@ impl Presence {
         is_new
     }
 
-    /// Records that the peer sent a vote or a signature. Peers on the fast protocol also send a status message every second. So if this
-    /// peer's last status has expired, the peer is treated as speaking only Charon's protocol.
+    /// Handles a vote or a signature from the peer, which shows that the peer is running. A running Phalanx peer also sends a status
+    /// message every second. So if this peer's last status has expired, the peer is now treated as speaking only Charon's protocol.
     ///
-    /// This happens when a peer restarts with other software, and a late status from its old process is attributed to the new connection.
+    /// This corrects a race when a peer restarts with other software. A delayed status from the old process can arrive after the reconnect,
+    /// and make the new process look like Phalanx.
     pub(crate) fn note_activity(&mut self, peer: PeerIndex, now: Time) {
         if let Some(peer) = self.peers.get_mut(&peer)
             && peer.status.is_some()
@@ -129,9 +134,11 @@ impl Presence {
         Some(Time(status.sent_at.0.saturating_add(now.0.saturating_sub(at.0))))
     }
 
-    /// Whether this node may use the fast protocol's rules. That requires a quorum that supports them, and no connected peer that speaks
-    /// only Charon's protocol. A quorum alone is not enough: it may include a Byzantine peer, and the honest Charon peer would then be
-    /// needed.
+    /// Whether this node may use the consensus shortcuts of the Phalanx-only fast protocol. A quorum must support them, and no connected
+    /// peer may be limited to Charon's protocol.
+    ///
+    /// A quorum alone is not enough, because it may include a Byzantine peer. If that peer withholds its vote, consensus needs the vote of
+    /// the Charon peer, which does not follow the shortcuts.
     pub(crate) fn allows_fast(&self, now: Time) -> bool {
         self.speaking(now).count() >= self.needed && self.old(now).next().is_none()
     }
@@ -200,7 +207,9 @@ impl Presence {
             .map_or(0, |last| round_trips.get(last).copied().unwrap_or(ASSUMED_ROUND_TRIP_NS))
     }
 
-    /// Returns how long a round may take before this node first requests to skip it.
+    /// Returns the base round timeout, derived from the round-trip time to the nearest quorum. If a consensus round takes longer, this node
+    /// asks its peers to move to the next round without waiting for the QBFT timer. The caller doubles the timeout if rounds keep timing
+    /// out.
     pub(crate) fn round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now))
     }
@@ -216,11 +225,12 @@ impl Presence {
         self.those(move |peer| peer.status(now).is_some_and(|status| status.has_slow_lines))
     }
 
-    /// Returns the round timeout for a block.
+    /// Returns the base round timeout for consensus on a block. It is at least `round_timeout_ns`, which allows only for the latency to the
+    /// nearest quorum.
     ///
-    /// The timeout allows for the peer with the highest latency, not just for the fastest quorum. That quorum may include a Byzantine peer
-    /// that withholds its votes in order to lead the next round. The slowest peer may be Byzantine too, so its latency can raise the
-    /// timeout to at most one second.
+    /// That quorum may include a Byzantine peer that withholds its vote, so that the round times out and it becomes the next leader. So
+    /// this timeout also leaves time for the slowest peer's vote. That peer may be Byzantine too, so the timeout derived from its latency
+    /// is capped at one second.
     pub(crate) fn block_round_timeout_ns(&self, now: Time) -> i64 {
         round_timeout_ns(self.round_trip_ns(now).max(self.farthest_ns(now).min(ASSUMED_ROUND_TRIP_NS)))
     }

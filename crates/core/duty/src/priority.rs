@@ -12,7 +12,7 @@ pub const PROPOSALS: &str = "proposal";
 /// The entry in the `PROPOSALS` topic that means that a node accepts builder blocks.
 pub const BUILDER: &str = "builder";
 
-/// The exclusive upper limit on a peer's priorities per topic.
+/// Each of a peer's ranked lists, such as its supported versions, must have fewer entries than this.
 pub const MAX_PRIORITIES: usize = 1_000;
 /// The maximum number of ranked lists (*topics*) that one peer may send in Charon's priority protocol. Charon sends three: versions,
 /// protocols and block types.
@@ -23,7 +23,8 @@ pub const MAX_TOPICS: usize = 100;
 pub struct PeerPriorities {
     /// The peer's libp2p ID in base58. Scoring processes the peers in the order of their IDs, which breaks ties between equal scores.
     pub peer_id: String,
-    /// The duty for which the nodes are exchanging their priorities.
+    /// The duty that identifies this exchange, in which the nodes send each other their ranked lists of supported versions, protocols and
+    /// block types.
     pub duty: crate::Duty,
     /// The peer's priorities for each topic, most preferred first.
     pub topics: Vec<Topic>,
@@ -83,8 +84,9 @@ impl CommonPriorities {
         self.against_builders().len() > peers.saturating_sub(threshold)
     }
 
-    /// Checks a leader's result by recomputing it. Every entry in `reports` must be for `duty`, and the scores computed from `reports` must
-    /// equal those in `topics`. The order of `topics` does not matter.
+    /// Whether the merged ranking that a consensus leader proposed (`self.topics`) follows from the peers' ranked lists (`self.reports`).
+    /// Recomputes the ranking, keeping the options that at least `minimum` peers list, and compares the scores. All lists must be for
+    /// `duty`. The order of `self.topics` does not matter.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
         let reported: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
@@ -123,7 +125,7 @@ pub enum PriorityError {
     /// A peer lists too many topics.
     #[error("a peer listed more than {MAX_TOPICS} topics")]
     TooManyTopics,
-    /// A peer lists a topic twice.
+    /// A peer sent two ranked lists with the same name (*topic*), such as two lists of versions.
     #[error("a peer listed a topic twice")]
     DuplicateTopic,
     /// One of a peer's ranked lists contains the same option twice, such as the same version.

@@ -55,7 +55,8 @@ pub enum Reason {
     /// node's settings.
     CheckpointsUnconfirmed,
     /// This node's beacon nodes contradict the decided source checkpoint. Checked only if the signing threshold is larger than the
-    /// consensus quorum, since otherwise the quorum can sign without this node.
+    /// consensus quorum. Otherwise the nodes that decided can complete the signature on their own, so refusing would not stop the
+    /// attestation.
     SourceContradicted,
     /// The duties of the slot are not known yet.
     DutiesUnknown,
@@ -107,7 +108,7 @@ pub enum Reason {
     Brake,
     /// This node's key shares have been replaced by new ones.
     SharesExpired,
-    /// The attested block is unknown to the local beacon node.
+    /// None of this node's beacon nodes returned the block that the attestation votes for as head.
     HeadUnknown,
     /// The validator client used its own partial selection proof instead of the complete one.
     SelectionIncomplete,

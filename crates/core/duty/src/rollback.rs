@@ -113,7 +113,8 @@ pub(crate) struct RollbackCheck {
     /// new one could surround it, which is slashable. The risk ends once the chain justifies a later epoch.
     awaits_justification: bool,
     pub(crate) own_duplicates: OwnDuplicates,
-    /// The timestamp in each peer's latest reply, by that peer's clock. The next query to the peer echoes this timestamp.
+    /// The timestamp in each peer's latest reply, by that peer's clock. The next query echoes it, which proves to the peer that this
+    /// process was running at that time. The peer uses this to detect two processes of this node that run at once.
     reply_timestamps: BTreeMap<PeerIndex, Time>,
     query_at: Time,
 }
@@ -144,8 +145,9 @@ impl RollbackCheck {
 
     /// Loads the highest epochs and slots that this node had seen each peer sign, as saved before the restart.
     ///
-    /// If the node was down for at most `max_downtime_ns`, its peers resend the signatures that it missed. The node then counts as having
-    /// recorded them without a gap since `memory.since`. After a longer downtime, recording counts from the restart.
+    /// This node also tells its peers since when its record has no gaps, so that they know how far back they can rely on it. If the node
+    /// was down for at most `max_downtime_ns`, the peers resend the signatures that it missed, so that time stays `memory.since`. After a
+    /// longer downtime, it is the time of the restart.
     pub(crate) fn restore_memory(&mut self, memory: PeerMemory, max_downtime_ns: i64) {
         let PeerMemory { seen, since, linked, until } = memory;
         for (peer, watermarks) in seen {
@@ -262,10 +264,12 @@ impl RollbackCheck {
         }
     }
 
-    /// Builds the periodic rollback check query for a peer.
+    /// Builds the periodic rollback check query for a peer. `wants_watermarks` is true until the peer has reported what it saw this node
+    /// sign.
     ///
-    /// `echo` repeats the timestamp of the peer's last reply. From the echoes, the peer learns when each process of this node was running,
-    /// and can detect two that run at once. `wants_watermarks` is true until the peer has reported what it saw this node sign.
+    /// `echo` repeats the timestamp of the peer's last reply. Only a process that received that reply can know the timestamp, so the echo
+    /// proves that this process was running then. If two processes of this node echo overlapping time ranges, the peer knows that both ran
+    /// at once.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
@@ -274,8 +278,8 @@ impl RollbackCheck {
         }
     }
 
-    /// Stores the timestamp of the peer's reply. Our next query sends that timestamp back. This proves that this process was already
-    /// running when the peer replied.
+    /// Stores the timestamp of the peer's reply, which is by the peer's clock. The next query echoes it, to prove to the peer that this
+    /// process was running at that time. The peer uses this to tell a restart from two processes that run at once.
     pub(crate) fn note_reply_time(&mut self, peer: PeerIndex, at: Time) {
         self.reply_timestamps.insert(peer, at);
     }

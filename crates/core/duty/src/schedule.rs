@@ -92,8 +92,10 @@ impl Schedule {
         if slot == Slot(0) { &NO_MEMBERS } else { self.sync_committee(window, slot) }
     }
 
-    /// Returns the cluster's sync committee members that may sign in the slot, using the committee of the next slot's epoch. This includes
-    /// slot 0, because Prysm also signs the genesis block.
+    /// Returns the cluster's sync committee members that may sign in `slot`. Their messages go into the next slot's block, so the committee
+    /// is that of the next slot's epoch.
+    ///
+    /// Unlike `sync_members`, this also returns members for slot 0, because Prysm signs the genesis block.
     pub(crate) fn sync_committee(&self, window: &Window, slot: Slot) -> &BTreeMap<GroupKey, SyncMember> {
         let epoch = window.spec().epoch_of(Slot(slot.0.saturating_add(1)));
         self.epochs.get(&epoch).map_or(&NO_MEMBERS, |resolved| &resolved.sync_members)
@@ -132,7 +134,8 @@ impl Schedule {
         resolved.is_some_and(|resolved| !resolved.unknown.contains(&reported))
     }
 
-    /// Adds already known duties that a new response omits. Duties are never removed while their dependent root is unchanged.
+    /// Extends `duties`, a new beacon node response, with the duties that it lacks but an earlier response listed under the same dependent
+    /// root. So the schedule drops a known duty only if its dependent root changes.
     pub(crate) fn add_omitted(&self, duties: &mut EpochDuties) {
         if let Some(known) = self.epochs.get(&duties.epoch) {
             known.add_omitted(duties);
@@ -217,9 +220,10 @@ impl Schedule {
     }
 
     /// Handles a beacon node response that lacks some of the duties of `epoch`. Schedules a retry if the current slot needs those duties.
+    /// Otherwise they are left to the regular request, which is made at most once a slot.
     ///
-    /// The last slot of an epoch already needs the next epoch's sync committee. Under Gloas it also needs the next epoch's proposers, whose
-    /// preferences are sent in advance.
+    /// `is_needed_ahead` says that the missing duties are already needed in the last slot before `epoch`. That is true of the sync
+    /// committee. Under Gloas it is also true of the proposers, whose preferences are sent in advance.
     pub(crate) fn note_lack(&mut self, window: &Window, now: Time, epoch: Epoch, is_needed_ahead: bool) {
         let slot = window.slot_at(now);
         let is_present = epoch == window.spec().epoch_of(slot);
@@ -274,9 +278,12 @@ impl Schedule {
         }
     }
 
-    /// Requests an unknown payload committee again when a later block becomes the head. The first committees are computed by the state
-    /// upgrade to Gloas, so a beacon node may reject the request until it has imported a Gloas block. Waiting for the next slot's request
-    /// would be too late to attest to that block's payload.
+    /// Lets the epoch's duties be requested again at once, if its payload committees are still unknown and `head_slot` is later than the
+    /// previous head's slot.
+    ///
+    /// The payload committees of the first Gloas epoch are computed by the fork's state upgrade. So a beacon node may reject the request
+    /// until it has imported a Gloas block. Duties are normally requested only once a slot, which would be too late to attest to that
+    /// block's payload.
     fn refetch_payload_committee(&mut self, window: &Window, head_slot: Slot) {
         let epoch = window.spec().epoch_of(head_slot);
         let Some(resolved) = self.epochs.get(&epoch) else { return };
@@ -286,7 +293,8 @@ impl Schedule {
         }
     }
 
-    /// Marks the head as timely if it is verified and its slot's attestations are not due yet.
+    /// Marks the head as *timely* if it is not optimistic and its slot's attestations are not due yet. A timely block gets those
+    /// attestations, so block validation normally rejects a proposal that skips it.
     pub(crate) fn time_head(&mut self, window: &Window, now: Time) {
         let is_timely =
             |head: &Head| !head.is_optimistic && now < window.due(Duty::new(head.slot, DutyKind::Attester));

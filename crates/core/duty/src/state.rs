@@ -52,7 +52,7 @@ pub(crate) struct Times {
     pub(crate) fetched: Option<Time>,
     /// When the cluster decided.
     pub(crate) decided: Option<Time>,
-    /// When the permit was requested.
+    /// When this node asked the slashing ledger for permission to sign the decided value.
     pub(crate) permit_requested: Option<Time>,
     /// When the slashing ledger recorded the decided value on disk, which allows the node to sign it.
     pub(crate) permitted: Option<Time>,
@@ -68,7 +68,8 @@ pub(crate) enum Phase {
     Idle,
     /// The duty is due, but none of the cluster's validators is known to be selected as an aggregator.
     AwaitingSelection,
-    /// The payload attestation is due, but the local beacon node's data is not final yet. The payload or its blobs may still arrive.
+    /// The payload attestation is due, but this node has no data to propose yet. Either the local beacon node has not seen the slot's
+    /// block, or its response could still change because the payload or its blobs may yet arrive.
     AwaitingBlock,
     /// The payload attestation is due, but the local beacon node saw no block for the slot in time. This node does not start consensus for
     /// the duty, but joins if a peer does.
@@ -88,9 +89,10 @@ pub(crate) enum PlannedStep {
     FetchPayloadVote,
     /// Retries choosing the head for the sync committee messages.
     ChooseSyncHead,
-    /// Sends the peers the payload envelope of the decided block, which this node built. The envelope is normally sent once this node has
-    /// signed the block. This step sends it without that signature, because peers' validator clients may need the envelope before they
-    /// sign.
+    /// Sends the peers the payload envelope of the decided block, which this node built.
+    ///
+    /// The envelope is normally sent as soon as this node's validator client has signed the block. This step is the fallback if the client
+    /// has not signed shortly after the decision. Peers' validator clients may need the envelope before they sign.
     SendEnvelope,
     /// Requests a copy of the decided block, which has not appeared on the chain.
     RequestBlock,

@@ -1,7 +1,7 @@
 //! Chooses the head that this node's sync committee members sign when the nodes' heads differ (docs/protocol/fast-protocol.md).
 //!
-//! A validator client signs once per slot, so the choice has to be made before it signs. Nothing here is slashable: a wrong choice loses
-//! one slot's messages, which is no worse than not choosing.
+//! A validator client signs once per slot, so the choice has to be made before it signs. Nothing here is slashable. At worst, too few nodes
+//! sign the same head, and one slot's messages are lost. The same can happen if each node just signs its own head.
 
 use std::collections::BTreeMap;
 
@@ -44,11 +44,12 @@ pub(crate) struct Choice<'a> {
 impl SyncHeads {
     /// Returns the head for the sync committee messages to sign, or `None` if it is better to wait.
     ///
-    /// The nodes must sign the same head. Those that had the slot's block have already signed it and cannot change their choice, so the
-    /// others must move to the newest head.
+    /// The nodes must sign the same head. A node that has the slot's block signs it at once and cannot change its choice. So the other
+    /// nodes must move to the newest head. Whether this node may move to a peer's head depends on the local beacon nodes:
     ///
-    /// A node signs a head that it does not have only if f + 1 nodes have verified it. It never signs a head that its own execution client
-    /// has yet to verify.
+    /// - If one has verified the block, it may.
+    /// - If they have the block only as optimistic, it may not.
+    /// - If none has announced the block, it may once f + 1 nodes report it as their verified head.
     pub(crate) fn choose(&self, choice: &Choice<'_>) -> Option<Root> {
         let own = choice.own.root;
         if choice.own.slot == Some(choice.slot) || self.support(own) >= choice.threshold {

@@ -1,7 +1,8 @@
 //! The consensus validity predicate, as pure functions: decides whether this node may send PREPARE for a value.
 //!
-//! A dishonest value that a node can detect costs a round; docs/decisions/0004-what-makes-a-value-valid.md lists those that a node cannot
-//! detect. An honest leader whose beacon node sees a different head costs no round. A value that cannot be validated yet is neither
+//! If the nodes detect a dishonest value, they reject it, and consensus moves on to the next round and leader.
+//! docs/decisions/0004-what-makes-a-value-valid.md lists the dishonest values that they cannot detect. A value is not rejected merely
+//! because the leader's beacon node sees a different head, since honest nodes often do. A value that cannot be validated yet is neither
 //! accepted nor rejected, and the round timeout bounds the wait.
 
 mod aggregation;

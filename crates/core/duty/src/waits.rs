@@ -8,12 +8,13 @@ use crate::doppelganger::is_sign_of_life;
 pub use crate::window::Window;
 use crate::{DutyKind, Reason};
 
-/// Returns why the node must not sign non-slashable messages of this kind at present, or `None` if it may.
+/// Returns why the node must not sign non-slashable messages of this kind at present, or `None` if it may. Beacon nodes may count such
+/// messages as validator activity, and a doppelganger check waits for epochs without activity. So the messages are held back in two cases:
 ///
-/// Beacon nodes may count such messages as validator liveness, so the node does not sign them during a doppelganger check.
-///
-/// Nor does it sign them while the brake has stopped signing after a slashing. A peer restored from a backup then needs an epoch without
-/// validator activity to end its own doppelganger check. If the other nodes kept signing these messages, that epoch would never come.
+/// - This node is running a doppelganger check.
+/// - The *brake* has halted attestations and blocks after a slashing. A peer restored from a backup can normally end its doppelganger check
+///   on seeing the other nodes attest. Under the brake they do not, so it needs epochs without activity instead. These messages would
+///   prevent that.
 pub fn holds_back(brake: &Brake, check: Option<&DoppelgangerCheck>, kind: DutyKind) -> Option<Reason> {
     if !is_sign_of_life(kind) {
         return None;

@@ -79,15 +79,17 @@ impl Window {
         after(after(self.slot_start(duty.slot), duration), slot_ns / 12)
     }
 
-    /// Returns when a validator client's pending request for the duty times out.
+    /// Returns when this node rejects a validator client's request for the duty if it is still pending. That is the end of the slot after
+    /// the duty's slot, or the duty's deadline if that comes first.
     ///
-    /// An attestation stays useful for an epoch, but a client gives up long before. The client can retry its request.
+    /// An attestation's deadline is an epoch away, but a client gives up long before, so holding the request that long is pointless. The
+    /// client can retry its request.
     pub(crate) fn respond_by(&self, duty: Duty) -> Time {
         self.deadline(duty).min(self.slot_start(Slot(duty.slot.0.saturating_add(2))))
     }
 
-    /// Returns when the duty's outcome is reported. This is normally its deadline. Selection proofs are reported at the end of their slot,
-    /// because they are kept for longer than they are useful.
+    /// Returns when the duty's outcome is reported. This is normally its deadline, when its state is dropped. The deadline for selection
+    /// proofs is two epochs later, but they are useful only in their own slot. So they are reported at the end of that slot.
     pub(crate) fn reported_at(&self, duty: Duty) -> Time {
         match duty.kind {
             DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
@@ -98,10 +100,13 @@ impl Window {
     }
 
     /// Returns the deadline for responding to a validator client's request for selection proofs. At the deadline, the client gets whichever
-    /// proofs are available. `needed_for` is the earliest duty that needs one of the proofs.
+    /// proofs are available.
     ///
-    /// The response must come before the client gives up, which is normally after a slot. For proofs needed in the current slot, clients
-    /// give up when aggregation is due, and some then skip the aggregation.
+    /// Clients normally give up after a slot, so the deadline is three quarters of a slot from `now`.
+    ///
+    /// It is earlier if `needed_for`, the first aggregation duty that needs one of the proofs, is due soon. Clients stop waiting when
+    /// aggregation is due, and some clients skip the aggregation if they have no response by then. So the deadline moves to a twelfth of a
+    /// slot before the due time, but stays at least that long after `now`.
     pub(crate) fn selections_by(&self, now: Time, needed_for: Option<Duty>) -> Time {
         let timeout = after(now, self.slot_ns() / 4 * 3);
         let Some(duty) = needed_for else { return timeout };
@@ -115,8 +120,11 @@ impl Window {
         !self.is_ahead(duty, now) && now < self.deadline(duty)
     }
 
-    /// Whether the duty is too far in the future to accept (docs/protocol/wire.md 3.3). The limit is one slot, two slots for a RANDAO
-    /// reveal, and two epochs for duties that validator clients sign that far ahead.
+    /// Whether the duty is too far in the future to accept (docs/protocol/wire.md 3.3). The limit depends on how early the duty is signed:
+    ///
+    /// - Two epochs for selection proofs, exits, proposer preferences and builder request authorizations.
+    /// - Two slots for a RANDAO reveal.
+    /// - One slot for all other duties.
     pub(crate) fn is_ahead(&self, duty: Duty, now: Time) -> bool {
         let current = self.slot_at(now);
         match duty.kind {

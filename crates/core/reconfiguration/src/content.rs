@@ -47,7 +47,8 @@ pub enum Content {
     },
     /// A new list of builders. From the Gloas fork on, proposers request bids from these builders.
     ///
-    /// Validators sign nothing for this change, so each operator's `Signatures` message holds an empty list.
+    /// Like a fee change, this change is applied once enough operators have sent a `Body::Signatures` message. Validators sign nothing for
+    /// it, so those messages hold no partial signatures.
     Builders(BuilderList),
     /// Adds validators.
     Validators(Vec<NewValidators>),
@@ -159,7 +160,8 @@ impl Content {
         )
     }
 
-    /// For an exit or a fee change, returns the positions of the affected validators in the cluster lock.
+    /// For an exit or a fee change, returns the positions of the affected validators in the cluster lock. Returns an empty list for any
+    /// other change.
     ///
     /// Each of these validators signs a new registration or an exit. An operator lists its partial signatures in the order of the returned
     /// positions.

@@ -17,7 +17,7 @@ pub enum Holder {
     /// An operator who holds files with fully signed exits. An operator's position in the cluster can change, so the node's key identifies
     /// the operator.
     Operator(NodePublicKey),
-    /// Whoever has the files with partial exit signatures that `phalanx exit sign` has written.
+    /// The partial exit signatures are in files that `phalanx exit sign` has written. This node does not know who has those files.
     File,
     /// The cluster's other nodes. This node has sent them its partial signatures of exits.
     Cluster,
@@ -117,10 +117,13 @@ impl ExitRecord {
 }
 
 impl Holder {
-    /// Returns who might have obtained signed voluntary exits through the suggested change in `entry`, so that the `ExitRecord` can list
-    /// them. Returns `None` if the change involves no exits, or has not progressed far enough to be recorded.
+    /// Returns who may hold exit signatures as a result of the suggested change in `entry`, for listing in the `ExitRecord`.
     ///
-    /// Exits that are published go to the whole cluster. Exits that are kept as files go to the operator who suggested them.
+    /// - For exits that are to be published, returns `Holder::Cluster` once this node has sent its partial signatures to its peers.
+    /// - For exits that are kept as files, returns the operator who suggested them, once this node has sent its partial signatures. If that
+    ///   operator is a peer, it is also returned once enough others have signed for it to complete the exits.
+    ///
+    /// Returns `None` in all other cases.
     pub fn of_suggestion(entry: &Entry, lock: &Lock, me: qbft::PeerIndex) -> Option<Holder> {
         let signers = entry.said(Kind::Signatures);
         let have_i_signed = signers.contains(&me);

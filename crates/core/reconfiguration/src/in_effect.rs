@@ -39,10 +39,13 @@ impl InEffect {
         }
     }
 
-    /// Whether the suggested registrations have been superseded by the current ones.
+    /// Whether the registrations of a suggested fee change have been superseded by the current ones, so that the suggestion should be
+    /// closed. True in either of these cases:
     ///
-    /// One validator is enough, if its current registration is at least as new and has a different fee recipient or gas limit. Without this
-    /// rule, a fee change could be reported as completed while that validator's fees go elsewhere.
+    /// - Every validator already has a newer registration.
+    /// - At least one validator's current registration is at least as new, and has a different fee recipient or gas limit. The suggested
+    ///   registration would not replace it. If the suggestion stayed open, it could be reported as completed while that validator's fees go
+    ///   elsewhere.
     fn overtakes_registrations(&self, suggested: &[ValidatorRegistration]) -> bool {
         let mut outdated = 0;
         for new in suggested {

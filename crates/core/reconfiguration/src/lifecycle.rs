@@ -65,11 +65,11 @@ pub struct Lifecycle {
     brake_sent_to_engine: StoredBrake,
     /// Whether the engine has been told, with `Action::SetEngineStopped`, to stop signing attestations and blocks.
     is_engine_stopped: bool,
-    /// The peers last sent to the engine with [`Action::PassDoubtedPeers`]. After a restore from backup, these are the peers that have
-    /// stored an expiry for their key shares, or have not reported their lock.
+    /// The peers last sent to the engine with [`Action::PassDoubtedPeers`].
     ///
-    /// Peers' attestations normally show that the restored shares are still valid. These peers might already be signing with newer shares,
-    /// so the doppelganger check ignores their attestations.
+    /// A node restored from a backup runs a doppelganger check, because its key shares may have been replaced since the backup. Peers'
+    /// attestations normally end that check, by showing that the cluster still uses those shares. The attestations of these peers do not
+    /// count. Each has either stored an expiry for its shares, which suggests that newer shares exist, or has not reported its lock.
     doubted: BTreeSet<PeerIndex>,
 }
 
@@ -240,10 +240,11 @@ impl Lifecycle {
         }
     }
 
-    /// Stops the engine from signing while more than f peers announce unknown key shares, and lets it resume afterwards.
+    /// Stops the engine from signing while more than f peers announce key shares from a cluster lock that this node has never had. The
+    /// cluster may have replaced this node's shares.
     ///
-    /// While the engine is stopped, this node may learn that its shares expire. Expired shares must never sign. So the engine does not
-    /// resume until the ledger has stored that expiry.
+    /// The engine normally resumes as soon as that is no longer the case. But the node may meanwhile have received proof that its shares
+    /// expire, and expired shares must never sign. The engine then stays stopped until the ledger has stored that expiry.
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
         let is_expiry_proven = facts.proofs.last_epoch().is_some();
@@ -257,13 +258,14 @@ impl Lifecycle {
         }
     }
 
-    /// After a restore from backup, tells the engine which peers to *doubt*: to ignore when it takes peers' attestations as proof that the
-    /// restored key shares are still valid.
+    /// After a restore from backup, tells the engine which peers to *doubt*. Peers that attest with the shares of this node's lock normally
+    /// show that the restored shares are still in use. The engine ignores the attestations of doubted peers.
     ///
     /// A peer is doubted if its key shares have an expiry epoch, because it might already attest with newer shares. A peer that has not
     /// reported its lock is doubted too.
     ///
-    /// No peer is doubted if this node's ledger has the expiry epoch, because the ledger then enforces it.
+    /// No peer is doubted if this node's own ledger has an expiry epoch for the restored shares. The ledger then stops them from signing in
+    /// time.
     fn doubt_peers(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let mut doubted = BTreeSet::new();
         let have_we_stored_expiry = facts.disk.promised.is_some();
@@ -306,8 +308,8 @@ impl Lifecycle {
         step.findings.restored = Some(verdict);
     }
 
-    /// Checks whether more than f peers announce key shares that differ from ours. Sets `are_shares_replaced` once that has lasted for
-    /// `REPLACEMENT_REPORT_DELAY_MS`.
+    /// Checks whether more than f peers announce a different set of key shares than the set in this node's cluster lock. Peers identify the
+    /// set by its hash. Sets `are_shares_replaced` once that has lasted for `REPLACEMENT_REPORT_DELAY_MS`.
     fn note_replacement(&mut self, facts: &Facts<'_>, step: &mut Step) {
         // `Contradicted` and `Replaced` both mean that more than f peers announce different key shares.
         let is_contradicted = matches!(step.findings.shares, SharesState::Contradicted(_));
@@ -346,8 +348,9 @@ impl Lifecycle {
 
     /// Prepares the switch to new key shares, which take over after `last_epoch`.
     ///
-    /// The node signs its pending exits again with the new shares, unless the new lock lowers the threshold. In that case, re-signing would
-    /// let fewer operators complete an exit than were needed when it was signed.
+    /// A *pending exit* is one that this node has signed, but that still lacks enough partial signatures. The node signs these exits again
+    /// with the new shares. If the new lock lowers the threshold, they are dropped at the switch instead. Re-signing would let fewer
+    /// operators complete an exit than were needed when it was signed.
     fn prepare_handover(&self, next: &Next, last_epoch: Epoch, facts: &Facts<'_>, step: &mut Step) {
         step.findings.waiting = Some(Waiting::Handover(last_epoch));
         let exits_to_sign = &facts.disk.uncarried_exits;
@@ -399,8 +402,8 @@ impl Lifecycle {
         is_due
     }
 
-    /// Restarts the node if it has to enter or leave its sandbox. The sandbox keeps the networking code from the key shares, which a
-    /// ceremony or a recovery needs.
+    /// Restarts the node if it has to enter or leave its sandbox. Inside the sandbox, the networking code cannot read the key shares. A
+    /// ceremony or a recovery needs them, so the node has to leave the sandbox for those.
     ///
     /// The nodes restart in different slots, so that the others keep signing. A node postpones its restart while too few peers can sign.
     fn restart_if_needed(&mut self, facts: &Facts<'_>, step: &mut Step) {
@@ -434,8 +437,12 @@ impl Lifecycle {
     ///
     /// The restart moves to another slot in two cases:
     ///
-    /// - To `later_slot` if the cluster cannot sign without this node, at most `MAX_POSTPONEMENTS` times.
-    /// - To `next_try` if the restart would collide with a block proposal.
+    /// - If the cluster cannot sign without this node, it moves to `later_slot`, the node's next turn in the restart rotation. This happens
+    ///   at most `MAX_POSTPONEMENTS` times.
+    /// - If it would collide with a block proposal, it moves to `next_try`, the next slot in which this node may restart. This happens at
+    ///   most `MAX_TURNS_LEFT_TO_BLOCKS` times.
+    ///
+    /// Once a limit is reached, that case no longer delays the restart.
     fn poll_turn(
         &self,
         turn: &mut Turn,
@@ -515,8 +522,9 @@ fn assess_shares(facts: &Facts<'_>, step: &mut Step) {
 
 /// Returns the hash that identifies the peer's set of key shares, if that set differs from the one in this node's cluster lock.
 ///
-/// After `phalanx edit` has made new shares, a peer may run a second node with the new shares. Their hash, `peer.second_shares`, counts
-/// only if this node did not take part in that change.
+/// After `phalanx edit` has made new shares, a peer may run a second node with them, and announce their hash as `peer.second_shares`. That
+/// hash is returned only if this node missed the change. If this node took part, it has already stored when its shares expire, and the
+/// second node is expected.
 fn differing_shares(peer: &Operator, disk: &Disk) -> Option<SharesTag> {
     if peer.other_shares.is_some() {
         return peer.other_shares;

@@ -76,8 +76,10 @@ pub enum Body {
     },
 }
 
-/// The kinds of [`Body`], in the order in which a pool loads messages. An operator signs at most one message of each kind about a
-/// suggestion.
+/// The kinds of [`Body`]. An operator signs at most one message of each kind about a suggestion.
+///
+/// The order of the variants matters. After a restart, the stored messages are sorted by kind and loaded into a `SuggestionPool`. The pool
+/// needs a suggestion before its approvals, and the approvals before the signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "they are described at `Body`")]

@@ -9,8 +9,10 @@ use qbft::Time;
 pub struct Markers {
     /// `left-cluster`: the operator has left a cluster, and this is the hash of that cluster's lock.
     pub left: Option<Root>,
-    /// The content of `first-epoch.json`. That file exists until a process first uses the node's new key shares. The first field is the
-    /// hash of the lock with these shares. The second field is the last epoch of the old shares.
+    /// The content of `first-epoch.json`, which marks new key shares as unused. Holds the hash of their lock, and the last epoch of the old
+    /// shares. The new shares may sign from the epoch after that.
+    ///
+    /// `None` if the file does not exist: either there was no resharing, or the node has since started with the new shares.
     pub unused: Option<(Root, Epoch)>,
     /// Whether the marker `restored` exists: the node was restored from a backup.
     pub is_restored: bool,
@@ -118,7 +120,10 @@ impl UnusedShares {
     }
 
     /// Returns the time from which the slashing ledger can be trusted without a rollback check. Key shares that have signed nothing yet
-    /// need no such check. Returns `None` once the first slot in which these shares may sign has ended, so that the check runs.
+    /// need no such check. The result is `now`, or just before the shares' first slot if that slot has already begun.
+    ///
+    /// The check is skipped only so that the node can sign in that first slot. Once the slot has ended, this returns `None`, and the check
+    /// runs as usual.
     ///
     /// Before acting on the result, the caller must record durably that the shares are in use. Otherwise a later start would skip the check
     /// too.

@@ -152,8 +152,11 @@ impl SuggestionPool {
     /// Whether suggesting the change in `entry` again would be redundant. True if the change has produced a new lock, or is still pending
     /// and this operator has not declined it.
     ///
-    /// Once this node has sent its signatures, the operator cannot retract a pending change, so suggesting it again must stay possible. The
-    /// result is then false if any operator has declined or reported a failure, or if the change publishes voluntary exits.
+    /// Once this node has sent its partial signatures for a pending change, the operator can no longer decline it to start over. So the
+    /// result is then false in the two cases that may need a new suggestion:
+    ///
+    /// - An operator has declined or reported a failure.
+    /// - The change publishes voluntary exits. This operator may have deleted its pending exits since.
     fn still_stands(&self, entry: &Entry, now: u64) -> bool {
         match entry.state(now) {
             // After this node has released its signatures, the operator cannot retract the suggestion. So a new one has to be possible
@@ -260,9 +263,11 @@ impl SuggestionPool {
         Ok(())
     }
 
-    /// Whether the change in `entry` occupies this node, so that a conflicting `proposed` change has to wait. That is the case during its
-    /// ceremony, between this operator's approval and the sending of the signatures, and until the node has switched to a resulting new
-    /// lock.
+    /// Whether the change in `entry` occupies this node, so that a conflicting `proposed` change has to wait. True in each of these cases:
+    ///
+    /// - This node is in the change's key ceremony.
+    /// - This operator has approved the pending change, and this node has not sent partial signatures for it yet.
+    /// - The change has produced a new lock, and this node has not switched to that lock yet.
     fn is_committed_to(&self, entry: &Entry, proposed: &Content, now: u64) -> bool {
         let state = entry.state(now);
         let is_our_current_ceremony = self.ceremony == Some(entry.id);
@@ -296,8 +301,9 @@ impl SuggestionPool {
         self.sign_and_add(Body::Approval(id), now)
     }
 
-    /// Records the operator's *consent* to a suggestion. Consent means that the operator has approved the suggestion on this machine, as
-    /// the local disk shows.
+    /// Records the operator's *consent*: the operator approved the suggestion on this machine, as shown by a consent file on disk. The
+    /// signed approval message alone does not prove that, because a restored node can get it back from a peer. The node uses its key shares
+    /// for a suggestion only with consent.
     pub fn note_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = true);
     }
@@ -559,8 +565,8 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 
 /// Checks that the operator may send this message about the suggestion.
 ///
-/// Two kinds are allowed only after enough operators have approved: `Signatures`, because it is large, and `Changed`, which reports that
-/// the operator has the new cluster lock.
+/// An honest node sends `Signatures` and `Changed` only when it carries out the change, so both are rejected until enough operators have
+/// approved. This also keeps a peer from making this node store large `Signatures` messages for unapproved suggestions.
 fn check_message_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Rejection> {
     // An author does not have to be a required approver to suggest or withdraw their own change.
     let is_author_suggesting_or_withdrawing =

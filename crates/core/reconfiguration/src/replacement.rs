@@ -23,7 +23,8 @@ const MAX_LOCKS_PER_QUERY: usize = 32;
 /// ignored, because the slashing ledger refuses to store huge epochs. No real chain gets this far.
 const LATEST_EPOCH: Epoch = Epoch(1 << 32);
 
-/// How many signed reports that a cluster lock was replaced one message may hold. All reports about a single lock always fit.
+/// The maximum number of reports in one message. A *report* is an operator's signed statement that a cluster lock was replaced. All reports
+/// about a single lock always fit.
 const MAX_REPORTS_PER_MESSAGE: usize = 512;
 
 /// For how many epochs this node keeps contacting a removed operator's node, to deliver the proof that the cluster lock was replaced. This
@@ -79,10 +80,12 @@ pub struct ReplacementProofs {
     node: NodePublicKey,
     /// The node's locks, from the current lock to the oldest. Each lock comes with the operators' reports that it was replaced.
     locks: Vec<(LockSummary, Reports)>,
-    /// The IDs of the suggested changes that the operators abandoned before they took effect, as confirmed by this node's operator.
+    /// The IDs of the suggested changes that the operators abandoned before they took effect, as confirmed by this node's operator. Reports
+    /// that such a change replaced a lock are ignored.
     ///
-    /// Reports that such a change replaced a lock are ignored. Some nodes may have sent one before the change was abandoned, and faulty
-    /// operators could add the rest of the f + 1 reports that make a proof.
+    /// Reports from f + 1 operators normally prove that a lock was replaced. But an honest node may have finished the ceremony and sent its
+    /// report before the change was abandoned. Faulty operators could then add the remaining reports, and prove a replacement that never
+    /// happened.
     void: BTreeSet<Id>,
     /// The signed messages that suggested removing operators, by ID. One is stored only after enough operators have reported that the
     /// removal was carried out.
@@ -115,8 +118,8 @@ struct ReportKey {
     replaces_shares: bool,
 }
 
-/// What has provably happened to a cluster lock, judging by how many operators have signed matching reports that it was replaced. The
-/// variants are ordered from no change to the most far-reaching one.
+/// What the operators' signed reports prove about a cluster lock: nothing, that a newer lock added validators, or that a newer lock
+/// replaced the key shares. A proof needs matching reports from enough operators. The variants are ordered from weakest to strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Proven {
     Nothing,
@@ -136,8 +139,8 @@ impl Replacement {
 struct StoredLock {
     lock: LockSummary,
     reports: Vec<SignedMessage>,
-    /// The IDs of all changes that the cluster has abandoned, including changes to earlier locks. The list is stored once, in the entry for
-    /// the current lock, and is empty in the other entries. Release 0.3.0 ignores the field.
+    /// The IDs of all changes that the cluster has abandoned, including changes to earlier locks. The file on disk is a list with one
+    /// `StoredLock` per lock. Only the first, for the current lock, holds these IDs. Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     void: BTreeSet<Id>,
     /// All suggestions that have removed operators, across all locks. Only the `StoredLock` of the current lock holds this list. Release
@@ -177,8 +180,8 @@ impl Reports {
 
     /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
     ///
-    /// An operator can report each lock twice: once for added validators, and once for replaced key shares. Adds nothing if this node has
-    /// already made the report that `replacement` calls for, or is not an operator of the lock.
+    /// An operator can report each lock twice. One change may add validators and keep the lock's key shares, and a later change may replace
+    /// those shares. Adds nothing if this node has already made the report that `replacement` calls for, or is not an operator of the lock.
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
@@ -202,7 +205,8 @@ impl ReplacementProofs {
     /// key.
     ///
     /// The JSON lists the node's cluster locks, and the operators' signed reports that those locks were replaced. Damaged data is skipped.
-    /// Peers can resend a lost report, but not if the entry for its lock was lost too.
+    /// Peers can resend a lost report. But verifying it needs the operators' keys from the lock's entry, so the report cannot be recovered
+    /// if that entry was lost too.
     pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> ReplacementProofs {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
@@ -295,7 +299,8 @@ impl ReplacementProofs {
 
     /// Returns the change that replaced the current lock or its key shares, if enough operators have signed matching reports of it.
     ///
-    /// If one such change added validators and another created new key shares, returns the latter.
+    /// There can be two such changes: one that added validators and kept the shares, and a later one that replaced the shares. The second
+    /// is then returned, because it sets the epoch after which this node must stop signing.
     pub fn replacement(&self) -> Option<Replacement> {
         let (present, present_reports) = self.present();
         // A change that adds validators makes a new lock, but keeps the key shares. So older locks can have the same shares as the present
@@ -325,8 +330,10 @@ impl ReplacementProofs {
         present.position(&self.node).is_some_and(|me| suggestion.content.removes(me))
     }
 
-    /// Whether `announced` matches the key shares of an earlier cluster lock. A match does not prove that the shares were replaced: adding
-    /// validators makes a new lock, but keeps the existing shares.
+    /// Whether `announced`, the key shares that a peer has announced, match those of one of this node's earlier cluster locks.
+    ///
+    /// This can also be true for the current shares, because adding validators makes a new lock but keeps the existing shares. So a match
+    /// shows that the peer is outdated only if `announced` also differs from the current shares.
     pub fn are_old_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
         let previous_locks = &self.locks[1..];
@@ -370,7 +377,8 @@ impl ReplacementProofs {
 
     /// Verifies operators' signed reports that a lock was replaced, and groups them by the index of that lock in `self.locks`.
     ///
-    /// Skips a report that names an unknown lock, a change that the cluster has abandoned, or an impossibly late epoch.
+    /// Skips a report that names an unknown lock, or a change that the cluster has abandoned. Also skips a report that gives the old key
+    /// shares a last epoch beyond `LATEST_EPOCH`, which no real chain reaches.
     fn verify_reports(&self, reports: &[SignedMessage]) -> Result<BTreeMap<usize, Reports>, Rejection> {
         let mut offered: BTreeMap<usize, Reports> = BTreeMap::new();
         for report in reports.iter().take(MAX_REPORTS_PER_MESSAGE) {
@@ -519,10 +527,11 @@ impl ReplacementProofs {
         unproven.map(|(lock, _)| lock.hash).take(MAX_LOCKS_PER_QUERY).collect()
     }
 
-    /// Returns the hashes of the cluster locks about which this node queries its peers, to learn whether they were replaced.
+    /// Returns the hashes of the cluster locks about which this node queries its peers, to learn whether they were replaced. These are the
+    /// locks whose key shares are not yet proven to be replaced.
     ///
-    /// These are the locks whose key shares are not yet proven to be replaced. Even after that proof, the current lock is included until
-    /// the node knows whether its own operator was removed.
+    /// The current lock stays in the list after that proof, until the node knows whether its own operator was removed. The proof gives only
+    /// the ID of the change. The removed operators are named in the suggestion itself, which a peer may not have sent yet.
     pub fn locks_to_query(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();

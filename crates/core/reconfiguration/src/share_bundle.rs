@@ -23,8 +23,8 @@ const MOST_KEYS: usize = 16;
 
 /// Identifies a cluster lock and orders it relative to the cluster's other locks.
 ///
-/// Locks are ordered by `last_old_epoch`, then by `validators`. This works because every new lock either has new key shares, and so a later
-/// epoch, or has more validators.
+/// Locks are ordered first by `last_old_epoch`, the epoch after which their key shares took over, and then by `validators`. This works
+/// because every new lock either has new key shares, which take over later than the previous ones did, or has more validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
     /// The hash of the cluster lock that this value identifies.
@@ -51,6 +51,10 @@ impl Generation {
 
     /// Whether a node may switch from its current cluster lock, `present`, to the lock that `self` identifies. `present_expiry` is the last
     /// epoch in which the current key shares may sign, if enough operators have reported one.
+    ///
+    /// - If both locks have the same key shares, `self` must have more validators, and the shares must have no expiry.
+    /// - Otherwise the shares of `self` must be newer, and must take over only after `present_expiry` if that is known. `self` must also
+    ///   have at least as many validators.
     pub fn replaces(&self, present: &Generation, present_expiry: Option<Epoch>) -> bool {
         if self.shares == present.shares {
             // Both locks have the same key shares. Adopt `self` only if it adds validators and the shares have no last epoch.
@@ -136,9 +140,9 @@ impl RecoveryKeys {
     /// Backups of `lock` itself are normally left out. They already hold these shares, protected by the keystores' passphrase. A thief who
     /// stole such a backup could otherwise decrypt the bundle, and so bypass the passphrase.
     ///
-    /// The exception is when a bundle already exists (`has_bundle`), and the keys of all older locks' backups have since been dropped.
-    /// Those backups can still decrypt the existing bundle, so it must be overwritten. The backups of `lock` are then the only recipients
-    /// left.
+    /// The exception is when a bundle already exists (`has_bundle`), and this list has only backups of `lock`. The existing bundle was
+    /// encrypted to older backups that have since been discarded. Anyone who finds one of those could still decrypt the bundle, so it must
+    /// be overwritten. The backups of `lock` are the only recipients left for that.
     pub fn recipients(&self, lock: Root, has_bundle: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
         let must_overwrite_old_bundle = has_bundle && !has_backup_of_other_lock;
@@ -155,7 +159,8 @@ impl RecoveryKeys {
     }
 }
 
-/// Hashes a list of recovery keys. A share bundle's label uses this hash to identify the bundle's recipients.
+/// Hashes the public keys to which a share bundle, a copy of a node's key shares, is encrypted. The bundle's unencrypted header (`Label`)
+/// holds this hash, so the node can tell when the recipients have changed.
 pub fn recipients_hash(recipients: &[&str]) -> Root {
     Root(hash_bytes(recipients.join(" ").as_bytes()))
 }

@@ -34,8 +34,10 @@ impl Handover {
     /// Returns the initial signing history for the new key shares. It keeps them from signing anything that conflicts with the old shares'
     /// signatures.
     ///
-    /// The history forbids targets up to `last_epoch`, sources before `last_epoch - 1`, and blocks up to the last slot of `last_epoch`. Its
-    /// genesis validators root is zero, which stands for any network.
+    /// The history forbids targets up to `last_epoch`, and blocks up to the last slot of `last_epoch`. It also forbids sources before
+    /// `last_epoch - 1`. That is the highest source that the old shares can have signed, so a lower one could surround an old attestation.
+    ///
+    /// The history's genesis validators root is zero, which stands for any network.
     pub fn history(self, validators: impl IntoIterator<Item = GroupKey>) -> Interchange {
         let vote = SignedAttestation {
             source_epoch: Epoch(self.last_epoch.0.saturating_sub(1)),

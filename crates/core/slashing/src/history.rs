@@ -143,7 +143,8 @@ impl History {
         assert!(self.blocks.is_empty() || self.floor.block.is_some(), "blocks have no low watermark");
     }
 
-    /// Removes the oldest attestations beyond the limit, and raises the floor to cover them.
+    /// Removes the oldest attestations until at most `RETAINED_VOTES` remain. Raises the *floor*, the limit below which new messages are
+    /// refused, so that no new attestation can conflict with a removed one.
     fn prune_votes(&mut self) {
         while self.votes.len() > RETAINED_VOTES {
             let SignedAttestation { source, target, .. } = self.votes.remove(0);
@@ -205,7 +206,8 @@ impl History {
 
     /// Checks `record` against each retained record, and returns the first slashing condition that is broken. The floor is ignored.
     ///
-    /// Signing roots are not compared, so even an identical record counts as a conflict.
+    /// `record` is assumed to be a new message, so signing roots are not compared, and even an identical record counts as a conflict. A
+    /// caller that allows repeats must check for them first.
     pub(crate) fn conflict(&self, record: &Record) -> Option<Rejection> {
         self.conflict_with(record, |_| true)
     }

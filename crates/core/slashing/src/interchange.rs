@@ -120,7 +120,8 @@ impl Interchange {
         validators.flat_map(|validator| &validator.signed_attestations).map(|each| each.target_epoch).max()
     }
 
-    /// Drops the entries that list no block and no attestation. Some clients export empty entries even for validators that have signed.
+    /// Drops the entries that list no block and no attestation. An empty entry would be taken to mean that the validator has never signed.
+    /// But some clients export empty entries even for validators that have signed.
     pub fn drop_empty(&mut self) {
         self.data.retain(|validator| !validator.is_empty());
     }

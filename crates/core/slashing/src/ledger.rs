@@ -122,8 +122,11 @@ impl<S: Store> Ledger<S> {
         self
     }
 
-    /// Returns the highest epochs and slots that were signed outside this process, such as before a restart. Pass them to
-    /// [`continuing`](Ledger::continuing) after the store is reopened.
+    /// Returns the highest epochs and slots that were signed outside this process, such as before a restart. Peers' reports are compared
+    /// with these values to detect missing records.
+    ///
+    /// Pass them to [`continuing`](Ledger::continuing) after the store is reopened. Otherwise the reopened ledger would count this
+    /// process's own records among them, which could hide a missing record.
     pub fn inherited(&self) -> &Inherited {
         &self.inherited
     }
@@ -281,14 +284,16 @@ impl<S: Store> Ledger<S> {
     /// Updates the ledger, in one durable commit, with signatures that another process has made with this node's key shares. `seen` has
     /// that process's highest epochs and slots, as peers report them. Unknown validators are ignored.
     ///
-    /// Compares `seen` with the ledger's state without this process's own records ([`Inherited`]). Returns two groups of validators, in
-    /// this order:
+    /// Compares `seen` with the ledger's highest epochs and slots, leaving out this process's own records ([`Inherited`]). Returns two
+    /// groups of validators, in this order:
     ///
-    /// 1. *Certainly behind*: `seen` is higher, and [`Behind::is_ledger_behind`] is true. From now on, the ledger refuses to sign at or
-    ///    below `seen`. It may already have permitted such messages, and the caller must stop using those permits.
-    /// 2. *Possibly behind*: the stored source is more than one epoch below the target. The source may be too low, because one peer can
-    ///    raise the target but only f + 1 peers can raise the source. Nothing is written. The caller should check whether any peer reports
-    ///    a higher source.
+    /// 1. *Certainly behind*: `seen` is higher than the ledger's values, and [`Behind::is_ledger_behind`] is true. From now on, the ledger
+    ///    refuses to sign at or below `seen`. It may already have permitted such messages, and the caller must stop using those permits.
+    /// 2. *Possibly behind*: the ledger's highest source epoch is more than one epoch below its highest target epoch. Nothing is written.
+    ///    The caller should check whether any peer reports a higher source.
+    ///
+    /// The second case can arise when an earlier report raised only the target. The caller accepts a target from a single peer. It requires
+    /// f + 1 peers for a source, because a false source could block attestations for a long time.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -354,7 +359,8 @@ impl<S: Store> Ledger<S> {
         behind
     }
 
-    /// Deletes the stored records that lie below the floors. Call this about once an epoch, while no duty waits for the ledger.
+    /// Deletes the stored records below each validator's *floor*, the low watermark below which the ledger refuses all new messages anyway.
+    /// Call this about once an epoch, while no duty waits for the ledger.
     ///
     /// # Errors
     /// The store fails, or has failed before.
@@ -421,10 +427,11 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Whether this process recorded `message`, and another process with the same key shares may have signed for the same target epoch or slot.
+/// Whether `message`, a record from the ledger, was added by this process and may conflict with a signature of another process that has the
+/// same key shares. True if its target epoch or slot meets both conditions:
 ///
-/// Both other arguments hold highest epochs and a highest slot. `inherited` is from the ledger, without this process's records.
-/// `seen_by_peers` is what the peers have seen the other process sign.
+/// - It is above `inherited`, the highest that the ledger has from outside this process. So this process must have added it.
+/// - It is at or below `seen_by_peers`, the highest that the peers have seen the other process sign.
 fn may_conflict_with_other_process(
     message: Signable,
     inherited: Watermark,

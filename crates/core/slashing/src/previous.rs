@@ -8,8 +8,8 @@ use crate::{AttestationEpochs, Signable, Watermark};
 /// An upper bound on the slots and epochs that this node signed before a restart. It depends only on the clock, so it holds even if the
 /// ledger was lost or restored.
 ///
-/// Let S be the slot after the restart. Earlier blocks have a slot ≤ S. Earlier attestations have a target ≤ epoch(S) and a source <
-/// epoch(S).
+/// If the node restarts during slot R, let S = R + 1, because a node can sign one slot ahead. Earlier blocks have a slot ≤ S. Earlier
+/// attestations have a target ≤ epoch(S) and a source < epoch(S).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PreviousSignatures {
     slot: Slot,
@@ -57,8 +57,9 @@ impl PreviousSignatures {
     /// Returns the lower bound for signing that the ledger should store when the current slot is `present`. The ledger refuses a target
     /// epoch or slot at or below this bound.
     ///
-    /// The bound never blocks a current duty. It includes [`last_target`](Self::last_target) only once that epoch has ended, and
-    /// [`last_slot`](Self::last_slot) only once that slot has ended.
+    /// The bound includes [`last_target`](Self::last_target) only once that epoch has ended, and [`last_slot`](Self::last_slot) only once
+    /// that slot has ended. Before then, the respective part is `None`. A stored bound is permanent, so it must not block a current duty
+    /// that may yet prove safe to sign. Meanwhile, the caller must check current duties with `allow`.
     pub fn floor_in(&self, present: Slot) -> Watermark {
         let is_epoch_over = present.0 / self.slots_per_epoch > self.last_target().0;
         // If the chain stops justifying new epochs, valid attestations keep an old source epoch. So put no limit on the source.

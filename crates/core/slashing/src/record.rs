@@ -111,8 +111,10 @@ impl Watermark {
         is_at_or_below_watermark || is_source_earlier
     }
 
-    /// Returns the parts of this watermark that exceed `other`. An epoch that does not exceed `other` becomes 0. A slot that does not
-    /// exceed `other` becomes `None`.
+    /// Keeps each of this watermark's source, target and slot unchanged if it is higher than in `other`, and clears it otherwise. A cleared
+    /// epoch becomes 0, and a cleared slot becomes `None`. If both epochs are cleared, `vote` becomes `None`.
+    ///
+    /// Used to remove already known signatures from a peer's report.
     #[must_use]
     pub fn beyond(self, other: Watermark) -> Watermark {
         let epoch_if_higher = |ours: Epoch, theirs: Epoch| if ours > theirs { ours } else { Epoch(0) };

@@ -38,8 +38,8 @@ pub struct Codec {
     charon_version: CharonVersion,
 }
 
-/// What a ceremony message is about. A newer message with the same peer, channel and subject replaces an older one, except for
-/// [`Subject::PerValidator`].
+/// What a ceremony message is about. A newer message with the same peer, channel and subject replaces an older one. Messages with the
+/// subject [`Subject::PerValidator`] are all kept, because each may be for a different validator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// A broadcast announcement on this topic, or an endorsement of one.
@@ -62,8 +62,8 @@ pub struct OutgoingMessage {
     pub to: PeerIndex,
     /// The kind of the message.
     pub channel: Channel,
-    /// What the message carries, such as secret shares or a broadcast on one topic. It determines whether the message replaces an earlier
-    /// one to the same peer on the same channel.
+    /// What the message carries, such as secret shares or a broadcast on one topic. The message replaces an earlier one with the same peer,
+    /// channel and subject, unless the subject is `Subject::PerValidator`.
     pub subject: Subject,
     /// The encoded message. On [`Channel::Shares`] it contains secrets.
     pub bytes: Zeroizing<Vec<u8>>,
@@ -142,8 +142,10 @@ impl Codec {
         Some(OutgoingMessage { to, channel, subject, bytes })
     }
 
-    /// Returns what an encoded ceremony message is about, which determines whether it replaces an earlier message. Decodes only as much as
+    /// Returns what an encoded ceremony message carries, such as secret shares or a broadcast on one topic. Decodes only as much as
     /// necessary.
+    ///
+    /// A message replaces an earlier one with the same peer, channel and subject, unless the subject is `Subject::PerValidator`.
     pub fn subject(channel: Channel, bytes: &[u8]) -> Subject {
         match channel {
             Channel::Endorse | Channel::Endorsement | Channel::Announcement => {

@@ -93,7 +93,8 @@ pub(crate) fn put_bytes(number: u32, bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
-/// Writes a map entry with both its key and its value, as Go does.
+/// Writes a protobuf map entry with both its key and its value, even if they are empty. prost would omit an empty one, but the bytes must
+/// match those from the Go encoder that Charon uses.
 pub(crate) fn put_map_entry(number: u32, key: &[u8], value: &[u8], out: &mut Vec<u8>) {
     let mut entry = Vec::with_capacity(key.len() + value.len() + 16);
     put_bytes(1, key, &mut entry);

@@ -111,7 +111,8 @@ pub enum Reject {
         /// The share or peer number that was expected.
         expected: u32,
     },
-    /// A ceremony's signature set has an unknown slot value. In a ceremony, the slot identifies what was signed.
+    /// A ceremony's signature set has an unknown value in its `slot` field. Ceremonies reuse that field as a tag for what was signed: the
+    /// lock hash, the registrations or the deposits.
     #[error("slot {0} has no meaning in a DKG")]
     SignedSlot(u64),
     /// The share index is not the sender's.

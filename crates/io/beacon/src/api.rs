@@ -247,8 +247,9 @@ impl HeadEvent {
 /// Whether an error message means that the beacon node already has the submitted object, or an aggregate with more attesters. Several nodes
 /// of a cluster submit the same object, so this counts as success.
 ///
-/// Beacon nodes word the error differently (`PriorAttestationKnown`, `BLOCK_ERROR_ALREADY_KNOWN`, `AttestationSupersetKnown`, `duplicate
-/// block`), so only letters are compared. The specification's gossip rules say `already seen` or `not the first valid`.
+/// The message is searched for known phrases, ignoring case and everything but letters. The phrases come from beacon nodes
+/// (`PriorAttestationKnown`, `BLOCK_ERROR_ALREADY_KNOWN`, `AttestationSupersetKnown`, `duplicate block`) and from the specification's
+/// gossip rules (`already seen`, `not the first valid`).
 pub(crate) fn is_already_known(message: &str) -> bool {
     if may_be_importing(message) {
         return false;

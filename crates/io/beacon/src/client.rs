@@ -4,9 +4,10 @@
 //! all (`ranking.rs`). If the best endpoint fails, the next one is queried at once. If it is slow, the next one gets a hedged request, and
 //! the first good response wins (`failover.rs`).
 //!
-//! Submissions go to all endpoints (`submit.rs`), and each must acknowledge the data that it needs to build our blocks (`proposers.rs`).
-//! Blocks are resubmitted until their duty ends (`publication.rs`). An endpoint on a different chain is rejected (`network.rs`). Every
-//! response has a size limit (`call.rs`) and a deadline (`exchange.rs`). `reporting.rs` decides what is logged about an endpoint.
+//! Submissions go to all endpoints (`submit.rs`). Any endpoint may build our next block, so every endpoint must acknowledge the fee
+//! recipients and builder registrations (`proposers.rs`). Blocks are resubmitted until their duty ends (`publication.rs`). An endpoint on a
+//! different chain is rejected (`network.rs`). Every response has a size limit (`call.rs`) and a deadline (`exchange.rs`). `reporting.rs`
+//! decides what is logged about an endpoint.
 
 mod attestations;
 mod blocks;
@@ -107,7 +108,7 @@ pub(crate) struct Inner {
     endpoints: Vec<Arc<Endpoint>>,
     /// The genesis that every endpoint must have: the known chain's, or else that of the first endpoint to respond.
     genesis: RwLock<Option<Genesis>>,
-    /// The chain configuration that every endpoint must match up to the current epoch.
+    /// The chain configuration that every endpoint must match. Only forks that are scheduled after the current epoch may differ.
     followed: RwLock<Option<Spec>>,
     metrics: ClientMetrics,
     ranking: watch::Sender<Ranking>,

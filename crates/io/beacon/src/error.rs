@@ -43,7 +43,7 @@ pub enum Error {
         /// One entry per endpoint, in the order they failed.
         failures: Vec<EndpointFailure>,
     },
-    /// Every endpoint refused these items of a submitted list; the other items were accepted.
+    /// Some items of a submitted list were rejected by every endpoint. Each of the other items was accepted by at least one endpoint.
     Rejected {
         /// The name of the submission request.
         request: &'static str,
@@ -169,7 +169,8 @@ pub enum Problem {
 impl Error {
     /// Returns the HTTP status with which a beacon node rejected a liveness request, or `None` for a timeout, an overload or an outage.
     ///
-    /// If their liveness flags are off, Teku responds with 400 and Grandine with 500. The other codes come from proxies and providers.
+    /// If their liveness flags are off, Teku responds with 400 and Grandine with 500. Proxies and providers respond with 401, 403, 404, 405
+    /// or 501.
     pub fn liveness_rejection(&self) -> Option<u16> {
         let Error::Failed { failures, .. } = self else { return None };
         match failures.first()?.problem {

@@ -1,10 +1,10 @@
 //! The validator API: the Beacon API that this node offers to its validator client.
 //!
-//! Duties and validators come from the beacon node, with their keys replaced (`duties.rs`, `validators.rs`). Attestation data, aggregates,
-//! contributions and blocks come from the [`Backend`] when the cluster has decided on them (`attestations.rs`, `sync.rs`, `blocks.rs`,
-//! `payloads.rs`), and so do the combined selection proofs (`aggregators.rs`). Queries and some submissions are forwarded to one beacon
-//! node (`proxy.rs`), subscriptions to all (`aggregators.rs`). `routes.rs` lists all routes. Before routing, `admission.rs` rejects
-//! requests that no validator client would send.
+//! Duties and validators come from the beacon node, with each validator's public key replaced by that of this node's key share
+//! (`duties.rs`, `validators.rs`). Attestation data, aggregates, contributions and blocks come from the [`Backend`] when the cluster has
+//! decided on them (`attestations.rs`, `sync.rs`, `blocks.rs`, `payloads.rs`), and so do the combined selection proofs (`aggregators.rs`).
+//! Queries and some submissions are forwarded to one beacon node (`proxy.rs`), subscriptions to all (`aggregators.rs`). `routes.rs` lists
+//! all routes. Before routing, `admission.rs` rejects requests that no validator client would send.
 //!
 //! Each item of a submitted list is checked on its own (`batch.rs`).
 

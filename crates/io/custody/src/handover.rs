@@ -74,12 +74,12 @@ pub fn execute<S: Store>(
     })
 }
 
-/// Like [`execute`], but used once there is proof that the cluster lock was replaced. The key shares' expiry epoch is then permanent, so
-/// two commands differ:
+/// Like [`execute`], but used once there is proof that the cluster lock was replaced. The key shares' expiry, the last epoch in which they
+/// may sign, is then permanent. Two commands differ:
 ///
-/// - `Release`, which normally removes the expiry, reports success but changes nothing.
-/// - `Promise(last)`, which sets the expiry, replies `Late` if the shares have signed after `last`, even if the ledger already has an
-///   expiry.
+/// - `Release` normally removes the expiry. Here it reports success but changes nothing.
+/// - `Promise(last)` sets the expiry to `last`, or replies `Late` if the shares have already signed in a later epoch. Normally that check
+///   is skipped if the expiry is already `last` or earlier. Here it always runs.
 pub(crate) fn execute_after_expiry<S: Store>(
     ledger: &mut Ledger<S>,
     command: Command,

@@ -68,7 +68,8 @@ impl KeyCeremony {
         self.run_and_withhold_shares(out, |ceremony, produced| ceremony.step(input, produced));
     }
 
-    /// Works like [`Ceremony::resume`], but removes the key shares from an [`Output::Store`].
+    /// Works like [`Ceremony::resume`], but moves the new key shares out of any [`Output::Store`] and keeps them, so that the caller never
+    /// sees the secret keys. `new_shares` returns them as an opaque value.
     pub fn resume(&mut self, out: &mut Vec<Output>) {
         self.run_and_withhold_shares(out, |ceremony, produced| ceremony.resume(produced));
     }

@@ -70,7 +70,8 @@ impl SqliteStore {
         open::create(path, owner)
     }
 
-    /// Opens the existing ledger of `owner`, and adds the owner's validators that are not in the file yet.
+    /// Opens the existing ledger of `owner`, and adds the owner's validators that are not in the file yet. The ledger may come from another
+    /// lock of the same cluster, unless it has an expiry epoch: a last epoch in which that lock's key shares may sign.
     ///
     /// # Errors
     /// - The file is missing. To start without history, use [`create`](SqliteStore::create).

@@ -207,10 +207,13 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         S::permit_to_sign(ledger, request)
     }
 
-    /// Updates the ledger with what peers have seen this node sign. Returns the validators for which the ledger was, or may have been,
-    /// missing signatures.
+    /// Updates the ledger with what peers have seen this node sign. `seen` holds each validator's highest signed epochs and slot, which are
+    /// first capped at one epoch in the future.
     ///
-    /// `seen` holds each validator's highest signed epochs and slot. Afterwards, the ledger refuses anything below those values.
+    /// Returns the validators for which the ledger was certainly or possibly behind:
+    ///
+    /// - Certainly: `seen` is higher than the ledger's records. From now on, the ledger refuses to sign at or below `seen`.
+    /// - Possibly: the stored source epoch is more than one epoch below the target, so it may be too low.
     fn fast_forward(
         &mut self,
         mut seen: Vec<(GroupKey, Watermark)>,
@@ -236,8 +239,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         Ok(std::mem::take(&mut self.unreported))
     }
 
-    /// Executes a key ceremony's command, which queries the ledger, or sets or removes the last epoch in which this node's current key
-    /// shares may sign. After a call to `expire`, that epoch can no longer be removed.
+    /// Executes a key ceremony's command. A command queries the ledger, or sets or removes the last epoch in which this node's current key
+    /// shares may sign.
+    ///
+    /// Once `Self::expire` has recorded that the cluster lock was replaced, no command can remove that limit.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
         let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         // `expiry` is set once there is proof that the cluster lock was replaced. From then on, the last signing epoch is permanent, and no
@@ -346,7 +351,8 @@ fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     Watermark { vote: mark.vote.map(cap_epochs), block: mark.block.map(|slot| slot.min(limits.last_slot())) }
 }
 
-/// Appends `newer` to `list`, first removing from `list` every validator that also appears in `newer`.
+/// Merges `newer` into `list`. Both list validators whose ledger records are behind what peers have seen signed. If a validator is in both,
+/// only its entry from `newer` is kept.
 fn insert_or_replace(list: &mut Vec<Behind>, newer: Vec<Behind>) {
     let is_superseded = |earlier: &Behind| newer.iter().any(|behind| behind.key == earlier.key);
     list.retain(|earlier| !is_superseded(earlier));

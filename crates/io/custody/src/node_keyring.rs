@@ -1,4 +1,5 @@
-//! A keyring that signs only through a [`CustodyHandle`](crate::CustodyHandle). The keyring's owner can still fill and inspect it.
+//! A keyring with no signing methods, so that all signing has to go through a [`CustodyHandle`](crate::CustodyHandle) and its slashing
+//! checks. Code that holds the keyring can only load key shares into it, and look up which ones it has.
 
 use std::sync::Arc;
 

@@ -71,8 +71,8 @@ pub struct Signatures {
 pub enum Denial {
     /// The node has not loaded this validator's key share.
     NoShare,
-    /// The message is a block or an attestation that the ledger has not recorded. Or it is an exit, a registration or a deposit, which
-    /// needs the operator's consent.
+    /// The message is a block or an attestation that the ledger has not recorded. Exits, registrations and deposits are always denied with
+    /// this reason, because they need the operator's consent and are signed separately.
     NotPermitted,
 }
 

@@ -34,11 +34,14 @@ pub struct SecretShare {
 }
 
 impl ShareDirectory<'_> {
-    /// Decrypts all keystores and returns the secret shares. Use this when an operation needs the secrets themselves, not just signatures.
+    /// Decrypts all keystores and returns the secret shares that the lock lists. Use this when an operation needs the secrets themselves,
+    /// not just signatures.
+    ///
+    /// A missing share alone is not an error, and neither is a keystore that the lock does not list.
     ///
     /// # Errors
-    /// Fails if a keystore cannot be opened. Also fails if a key share is missing and some keystore is not listed in the lock. The
-    /// keystores then probably belong to another lock.
+    /// - A keystore cannot be opened.
+    /// - A share is missing, and there is also an unlisted keystore. The keystores then probably belong to another lock.
     pub fn secret_shares(self, lock: &Lock) -> Result<Vec<SecretShare>, Error> {
         let owners = index_share_keys(lock);
         let found = KeystoreDirectory::read_strictly(self.path, self.passphrase)?;

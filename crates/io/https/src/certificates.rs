@@ -112,7 +112,8 @@ fn describe(why: &CertificateError) -> String {
     }
 }
 
-/// Returns true if the certificate was rejected only for being marked as a CA. WebPKI checks the validity period before this flag.
+/// Returns true if the certificate was rejected because it is marked as a CA, but used as an end-entity certificate. Such a certificate is
+/// within its validity period, because WebPKI checks that first.
 pub fn is_marked_as_authority(why: &CertificateError) -> bool {
     let CertificateError::Other(OtherError(why)) = why else { return false };
     matches!(why.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity))

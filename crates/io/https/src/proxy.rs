@@ -20,8 +20,8 @@ static ENABLED: OnceLock<Vec<Proxy>> = OnceLock::new();
 
 /// Makes every [`outward_client`](crate::outward_client) created after this call use the proxies from the environment variables.
 ///
-/// Succeeds even if no proxy variable is set. A service's config may enable proxies, and a command run from a shell reads that config but
-/// lacks the service's environment.
+/// It is not an error if no proxy variable is set. The node's config file may enable proxies while only its system service has the
+/// variables. Commands run from a shell read the same file, and must still work.
 ///
 /// # Errors
 /// Fails if a variable holds an unusable proxy URL. The message never contains the URL.

@@ -29,8 +29,8 @@ struct Kept {
     bundles: Vec<PathBuf>,
 }
 
-/// Caches the system's root certificates for the lifetime of a process that is about to lose file access. That process can still reload the
-/// [`certificate_bundles`].
+/// Caches the system's root certificates for the rest of the process's life. Call this before entering the sandbox, which blocks access to
+/// certificate directories. The sandboxed process can reload certificates only from the files in [`certificate_bundles`].
 pub fn keep_system_certificates() {
     let mut bundles = certificate_bundles();
     bundles.retain(|bundle| bundle.exists());

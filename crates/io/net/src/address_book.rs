@@ -18,7 +18,8 @@ pub(crate) struct AddressBook {
     /// The public address of each peer's latest direct connection. Needed because Charon and earlier releases do not announce address
     /// changes.
     seen: BTreeMap<PeerIndex, Multiaddr>,
-    /// Peers whose next dial uses only their configured addresses.
+    /// Peers for which a learned address led to a node with the wrong peer ID. Their next TCP dial uses only their configured addresses, so
+    /// that wrong addresses cannot keep them unreachable.
     doubted: BTreeSet<PeerIndex>,
     /// Addresses that are not dialled for a while, because they lead to the wrong process with the peer's ID, such as a key ceremony
     /// instead of a node.

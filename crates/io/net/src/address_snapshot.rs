@@ -26,7 +26,8 @@ pub struct PeerAddresses {
     pub learned: Vec<Multiaddr>,
     /// The routes (direct or relayed) of the connections to the peer that have no overdue ping.
     pub ways: BTreeSet<Way>,
-    /// If the peer acts as a relay, an address at which a node outside the cluster might reach it.
+    /// An address at which this node has dialled the peer, if the peer offers libp2p's circuit relay service. A node outside the cluster
+    /// can try it too, but may not be able to reach it.
     pub rendezvous_point: Option<RendezvousPoint>,
 }
 

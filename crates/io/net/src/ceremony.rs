@@ -33,7 +33,8 @@ pub use host::Host;
 
 /// The configuration of a key ceremony's host.
 pub struct Config {
-    /// The node's key, addresses and peers. In a ceremony that changes a running cluster, the peer indices may have gaps.
+    /// The node's key, addresses and peers. Only the ceremony's participants are listed. So the peer indices may have gaps if the ceremony
+    /// changes a running cluster and some operators do not take part.
     pub host: HostConfig,
     /// The cluster definition's hash. Operators with a different hash are in a different ceremony.
     pub definition_hash: [u8; 32],

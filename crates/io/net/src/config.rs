@@ -70,7 +70,8 @@ pub(crate) struct Software<'a> {
 /// cluster, and the changed cluster's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// The host belongs to a running node. The value is the hash of the cluster's key shares.
+    /// The host belongs to a running node. The value is a hash of the public key shares in the cluster lock. All nodes of a cluster have
+    /// the same hash, and it changes when the keys are reshared.
     Cluster([u8; 32]),
     /// Runs a key ceremony.
     Ceremony,
@@ -115,10 +116,12 @@ impl Purpose {
 /// The peers that have announced key shares different from this node's, each with the first 8 bytes of those shares' hash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherShares {
-    /// The peers that announced a key share hash different from this node's, and have not connected with the same hash since.
+    /// The peers that connected with a different hash of the cluster's public key shares instead of this node's. The value is the first 8
+    /// bytes of the peer's hash. A peer is removed once it connects with this node's hash.
     pub instead: BTreeMap<PeerIndex, [u8; 8]>,
-    /// The peers that have run two nodes at once, as happens after `phalanx edit`. One node is connected and has the same key share hash as
-    /// this node. The value is the first 8 bytes of the other node's hash.
+    /// The peers that have run two nodes at once, such as the old and the new cluster's node after `phalanx edit`. One of them is
+    /// connected, and has the same hash of the cluster's public key shares as this node. The value is the first 8 bytes of the other one's
+    /// hash.
     pub beside: BTreeMap<PeerIndex, [u8; 8]>,
 }
 

@@ -31,7 +31,8 @@ pub enum Event {
         /// The message.
         message: ConsensusMessage,
     },
-    /// An unsigned message of the fast protocol.
+    /// A message of the fast protocol, which Phalanx nodes use among themselves instead of Charon's. The message has no signature. The
+    /// libp2p connection authenticates its sender.
     Message {
         /// The peer that sent it.
         from: PeerIndex,

@@ -1,5 +1,9 @@
-//! The connection gate (docs/protocol/wire.md 2.2). It allows connections with the cluster's peers and with subprotocol guests, inbound
-//! connections from admitted visitors, and outbound connections to configured relays.
+//! The connection gate (docs/protocol/wire.md 2.2). It allows only these connections:
+//!
+//! - To and from the cluster's peers.
+//! - To and from *guests*: outsiders that take part in an open subprotocol, such as a key ceremony.
+//! - From admitted *visitors*: peers that may connect briefly to send recovery queries.
+//! - To configured relays.
 //!
 //! The check runs after the security handshake has authenticated the peer.
 

@@ -37,7 +37,8 @@ type Connection = (PeerId, StreamMuxerBox);
 enum Source {
     /// An unknown IPv4 address or IPv6 /48 network. One home may own a whole /48.
     Stranger(IpAddr),
-    /// An unknown sender over QUIC or a relay. Its address or identity is unverified and free to forge, so all such senders count as one.
+    /// An unknown sender over QUIC or a relay. Its address or identity is unverified and costs nothing to forge. So all unknown QUIC
+    /// senders share one limit on pending handshakes, and all unknown relayed senders share another.
     Unproved { is_relayed: bool },
     /// A peer's IPv4 address or IPv6 /64 network. QUIC and TCP handshakes count as different sources, so that forged QUIC packets cannot
     /// get the peer's pending TCP handshake evicted.

@@ -167,7 +167,8 @@ impl Host {
         self.send(Class::Consensus, self.recipients(to), vote, expires);
     }
 
-    /// Queues a message for those recipients that support the fast protocol. It is retried until `expires`.
+    /// Queues a message, and retries it until `expires`. The message exists only in Phalanx's own fast protocol, so recipients that use
+    /// Charon's protocol are skipped.
     pub fn send_message(&self, to: To, message: &PeerMessage, expires: Instant) {
         self.send(Class::Consensus, self.recipients(to), Content::Message(message.clone()), expires);
     }
@@ -247,8 +248,8 @@ impl Host {
         self.0.local_info.update(|info| info.has_backup = Some(has_backup));
     }
 
-    /// Sets whether this node announces to its peers that its key shares will expire. They expire once the ledger has recorded their last
-    /// signing epoch.
+    /// Sets whether this node tells its peers that its key shares are due to expire. Pass true if the ledger has recorded a last epoch,
+    /// after which the shares will not sign.
     pub fn set_shares_expire(&self, has_promised: bool) {
         self.0.local_info.update(|info| info.has_promised = has_promised);
     }
@@ -258,8 +259,8 @@ impl Host {
         self.0.local_info.update(|info| info.gloas_gaps = bits);
     }
 
-    /// Sets the slot of this node's latest signing failure that the operator has dismissed. The slot is reported to peers, so that they
-    /// dismiss the failure too.
+    /// Sets the slot of this node's latest signing failure that the operator has marked as fixed with `phalanx status --dismiss`. The slot
+    /// is reported to peers, so that they dismiss the failure too.
     pub fn set_repaired_slot(&self, slot: Option<u64>) {
         self.0.local_info.update(|info| info.repaired_slot = slot);
     }

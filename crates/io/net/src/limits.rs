@@ -94,7 +94,8 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Refuses limits that would block the host.
+    /// Rejects limits that would stall the host: a connection, stream or queue limit of zero, or a `bytes_per_peer` that does not exceed
+    /// the largest frame.
     pub(crate) fn check(&self) -> Result<(), Error> {
         let frames = [self.consensus_frame, self.partials_frame, self.peer_info_frame, self.watermark_frame];
         let largest = frames.into_iter().fold(self.ceremony_frame, usize::max);

@@ -46,14 +46,14 @@ pub(crate) struct Mesh {
     /// Streams that peers open.
     pub(crate) inbound: mpsc::Receiver<Inbound>,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
-    /// Sends requests to dial a peer soon. The requests are ignored if this host reuses another host's connections. Its peers are then
-    /// dialled when it opens its side channel on those connections.
+    /// Sends requests to dial a peer soon. The requests are ignored if this mesh reuses the connections of another host (its `carrier`). In
+    /// that case the carrier dials the peers when this mesh's subprotocol is opened.
     pub(crate) dial_requests: mpsc::Sender<PeerIndex>,
     /// Receives a peer's index whenever a connection reaches the wrong process with that peer's ID. For example, a key ceremony may reach
     /// the operator's running node.
     pub(crate) other_programs: mpsc::Receiver<PeerIndex>,
-    /// The peers whose key shares are older or newer than this node's, according to the hash that they announced. A peer is removed from
-    /// `OtherShares::instead` once it connects with the same hash as this node.
+    /// The peers that announced a different hash of the cluster's public key shares than this node's. Either they or this node have
+    /// outdated shares, but the hash does not show which. A peer is removed from the `instead` map once it connects with this node's hash.
     pub(crate) other_shares: watch::Receiver<OtherShares>,
     /// The listen addresses, with the ports that were actually bound.
     pub(crate) listening: Vec<Multiaddr>,

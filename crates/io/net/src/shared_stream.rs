@@ -23,7 +23,8 @@ const KEPT: Duration = Duration::from_secs(20);
 /// Maximum number of written messages that are kept for resending.
 const KEPT_MESSAGES: usize = 4096;
 
-/// The delay before reopening a stream that broke or could not be opened. Status messages must resume before the peer misses two.
+/// The delay before reopening a stream that broke or could not be opened. It must be short, because the stream carries a status message
+/// every second. A peer that misses two in a row considers this node absent.
 const REOPEN_DELAY: Duration = Duration::from_millis(500);
 
 /// The state of a long-lived stream that carries many small messages, to avoid opening a stream for each. There is one per peer and message
@@ -75,8 +76,10 @@ impl SharedStream {
         }
     }
 
-    /// Records the result of an attempt to open a shared stream to the peer. Returns the earlier messages that may not have arrived, for
-    /// resending.
+    /// Records the result of an attempt to open a shared stream to the peer.
+    ///
+    /// Returns the messages that were recently written to the previous stream, for resending. They may have been lost when that stream
+    /// broke.
     pub(crate) fn offered(&mut self, result: Result<Option<Accepted>, OpenError>) -> Vec<QueuedMessage> {
         self.offer_at = None;
         match result {

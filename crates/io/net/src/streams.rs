@@ -177,8 +177,9 @@ pub(crate) struct Behaviour {
     requests: mpsc::Receiver<(PeerId, OpenRequest)>,
     /// The connection on which streams to each peer are opened.
     chosen: BTreeMap<PeerId, ConnectionId>,
-    /// For each peer, the connection to a node that has the peer's ID, but key shares that are older or newer than this node's. Its streams
-    /// only serve to let the outdated node learn that its shares have expired.
+    /// For each peer, the connection to a node whose key shares are older or newer than this node's. A peer keeps its ID when the keys are
+    /// reshared, so this can be a second node of the same operator. Streams on this connection only let the outdated node learn that its
+    /// shares have expired.
     recovery_links: BTreeMap<PeerId, ConnectionId>,
     pub(crate) traffic: Traffic,
 }

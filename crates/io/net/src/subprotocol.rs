@@ -29,8 +29,9 @@ const MAX_NAME: usize = 80;
 pub struct Subprotocol {
     /// The name, which must be identical on all peers: 1 to 80 characters from `a-z`, `0-9`, `/` and `-`.
     pub name: String,
-    /// The running host whose identity key and connections to reuse. If set, the new host ignores `listen`, `external`, `relays` and
-    /// `refused` in its `HostConfig`. If `None`, the new host opens its own connections, as it does for a joining operator.
+    /// A handle to an already running `Host`, whose identity key and connections this subprotocol reuses. If set, the subprotocol ignores
+    /// `listen`, `external`, `relays` and `refused` in its own `HostConfig`. If `None`, it opens its own connections, as it does for a
+    /// joining operator, who has no running node yet.
     pub carrier: Option<Carrier>,
 }
 
@@ -91,8 +92,8 @@ impl Carrier {
         self.listening.clone()
     }
 
-    /// Returns a handle whose side channels also reach peers with older or newer key shares than this node's. Such peers normally count as
-    /// disconnected (docs/protocol/recovery.md).
+    /// Returns a handle whose subprotocols also reach peers that have different key shares, because either they or this node missed a
+    /// resharing. Such peers normally count as disconnected (docs/protocol/recovery.md).
     pub fn with_recovery_links(self) -> Carrier {
         Carrier { has_recovery_links: true, ..self }
     }

@@ -1,4 +1,5 @@
-//! Tracks whether a node, a ceremony or a relay is running. While one is, the program's panic hook terminates the process.
+//! Tracks whether a node, a ceremony or a relay is running. While one is, the program's panic hook terminates the process, so that it does
+//! not carry on with a dead task. At other times, such as during shutdown, panics are handled as usual.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

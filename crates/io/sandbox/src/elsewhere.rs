@@ -34,8 +34,10 @@ pub const PULSE: std::time::Duration = std::time::Duration::from_secs(1);
 /// Does nothing, because this system has no confined processes.
 pub fn send_pulse(_child: u32) {}
 
-/// Always fails, because this system does not support sandboxing. On Linux, this starts a thread that suspends the sandboxed process
-/// whenever its parent stops sending a regular `SIGCONT` (the pulse).
+/// Always fails, because this system does not support sandboxing.
+///
+/// On Linux, this starts a thread that suspends the sandboxed process while its parent is suspended, for example by Ctrl-Z. The thread
+/// detects that by the absence of the parent's regular `SIGCONT` (the pulse).
 pub fn start_pulse_watchdog() -> io::Result<()> {
     Err(Unsupported.into())
 }

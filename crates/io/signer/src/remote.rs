@@ -25,7 +25,7 @@ use self::connection::{Connection, HttpResponse, Reuse, shown};
 pub use self::gloas::GloasSupport;
 use self::request::Request;
 
-/// The maximum number of messages from one signing order that are signed concurrently.
+/// The maximum number of messages that are signed concurrently for one `SigningOrder`, which is a batch of messages to sign.
 pub(crate) const AT_ONCE: usize = 32;
 /// The maximum number of requests in flight across all signing orders. It exceeds the limit per order, so a long order does not block
 /// others.

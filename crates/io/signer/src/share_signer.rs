@@ -106,8 +106,8 @@ impl ShareSigner {
         self.index
     }
 
-    /// Returns warnings about keystores or remote signers that could not be used. These are not errors, because signing does not depend on
-    /// them.
+    /// Returns warnings about keystores or remote signers that could not be used. These are not errors, because all the required key shares
+    /// were found elsewhere.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }

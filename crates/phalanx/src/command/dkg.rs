@@ -85,7 +85,8 @@ fn print_result(lock: &Lock, directory: &Path, arguments: &Dkg) -> anyhow::Resul
     terminal::say(&lines.join("\n"))
 }
 
-/// Returns the flags that let the node find its peers the same way as the ceremony did. The peers' ENRs may not contain an address.
+/// Returns the flags that let the node find its peers the same way as the ceremony did. The node may need them, because the peers' ENRs do
+/// not always contain an address.
 pub(super) fn peer_flags(peers: &PeerFlags) -> String {
     let listen = peers.p2p_tcp_address.iter().map(ToString::to_string);
     let known = peers.p2p_peers.iter().map(|known| format!("{}={}", known.peer, known.address));

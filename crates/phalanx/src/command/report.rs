@@ -281,7 +281,8 @@ fn missed_blocks(report: &Report) -> Vec<String> {
         .collect()
 }
 
-/// Lists the bids that the chain paid to the fee recipient from each builder's stake, largest sum first.
+/// Returns a table with one row per builder: its number of blocks, and the total of its bids that were paid to the fee recipient. Only
+/// payments from the builder's stake count. The largest total comes first.
 fn bids_from_stake(report: &Report) -> Vec<String> {
     let mut by_builder: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for fee in &report.fees {

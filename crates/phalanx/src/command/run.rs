@@ -156,8 +156,8 @@ fn replace_process(
 
 /// Verifies the wallet signatures on the cluster definition in the lock, and returns the lock's hash.
 ///
-/// Returns `None` with `--no-verify`. Also returns `None` if neither an execution node nor a custom network is given, and then leaves the
-/// verification to the node's startup.
+/// Returns `None` without verifying if `--no-verify` is set. Also returns `None` if neither an execution node nor a custom network is
+/// given. The check then needs no extra inputs, so the node does it itself at startup.
 pub(super) async fn verify_wallets(arguments: &Run) -> anyhow::Result<Option<eth::Root>> {
     let wallets = &arguments.wallets;
     let has_means = wallets.execution_client_rpc_endpoint.is_some() || wallets.testnet.network().is_some();

@@ -1,5 +1,7 @@
-//! Handles settings that belong to a particular list of beacon nodes, such as headers and the quorum, when a higher-priority source
-//! overrides that list.
+//! Handles settings that only make sense for a particular list of beacon nodes, such as `beacon-node-headers` and `beacon-node-quorum`.
+//!
+//! If that list is overridden, for example by a flag over a config file, these settings are dropped with a warning. For compatibility with
+//! earlier releases, headers, fallbacks and spares from outside the node's directory are kept, also with a warning.
 
 use clap::Arg;
 

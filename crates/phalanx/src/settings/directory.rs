@@ -15,7 +15,8 @@ use crate::arguments::P2P_PORT;
 /// The default data directory, relative to the working directory. It has the same name as Charon's.
 const DEFAULT: &str = ".charon";
 
-/// The node's data directory, and which settings the operator gave to select it. Defaults do not count as given.
+/// The node's data directory, and how it was selected. Records whether the operator set `data-dir`, `lock-file` or `private-key-file`.
+/// Default values do not count as set.
 struct Directory {
     path: PathBuf,
     /// The `data-dir` that was given, if any. It may differ from the directory that contains the lock.
@@ -117,9 +118,11 @@ impl Settings {
 
     /// Returns the default for `validator-keys-dir`, if any.
     ///
-    /// `phalanx run` normally has no default, because a separate validator client signs with the keystores. The exception is a data
-    /// directory that `phalanx up` created and the operator selected. That exception does not apply if `repeats_last_start` is set, because
-    /// the value in `last-start.toml` is then used.
+    /// `phalanx run` normally has no default, because a separate validator client signs with the keystores. But a node created by `phalanx
+    /// up` signs with its own keystores, so `run` defaults to those if both of these hold:
+    ///
+    /// - The operator selected that directory, through `data-dir` or by running the command in it.
+    /// - `repeats_last_start` is false. Otherwise the value in `last-start.toml` is used.
     fn default_keystores(&self, directory: &Directory, repeats_last_start: bool) -> Option<PathBuf> {
         if !self.describes_node() {
             return Some(

@@ -179,8 +179,11 @@ const ACCOUNT: Table = &[
     ("0x00000000219ab540356cBB839Cbe05303d7705fa", Refused("checksum")),
 ];
 
-/// The flags that have no table of test values: plain numbers, free text, and values with a parser of their own. Add a flag here only if it
-/// fits none of the kinds of value that `tables` recognises.
+/// The flags that are exempt from this module's tests with sample values. They take plain numbers, free text, or values with a parser of
+/// their own.
+///
+/// Every other flag must have a kind, such as URL or duration, for which the function `tables` returns samples. Add a flag here only if no
+/// kind fits.
 const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum \
     beacon_nodes blobs block_at_ms build_ms builder_boost_factor clients clusters consensus_protocol count definition_file \
     definition_version dismiss ids \

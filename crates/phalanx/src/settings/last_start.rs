@@ -1,9 +1,11 @@
 //! Saves the settings that the node last started with in `last-start.toml`. Other commands use them to find the node.
 //!
-//! Whether the next start reuses them depends on whether a flag, environment variable or config file sets a beacon node:
+//! The next start may reuse them too. That depends on whether a flag, environment variable or config file sets a beacon node:
 //!
-//! - If none is set, all saved settings are reused, except values that disable a protection.
-//! - If one is set, `up` reuses only the alert flags, and `run` reuses nothing.
+//! - If none is set, the start is treated as a repeat of the last one. All saved settings are reused, except values that disable a
+//!   protection.
+//! - If one is set, the given settings are treated as complete, and `run` reuses nothing. `up` reuses only the alert flags, because nobody
+//!   would notice if alerts stopped.
 //!
 //! Every saved setting that is dropped produces a warning.
 
@@ -30,8 +32,10 @@ use crate::arguments::protections;
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
 
-/// The alert flags, which `up` always reuses from `last-start.toml`, because nobody notices when alerts stop. The other saved settings are
-/// discarded if the new start sets a beacon node.
+/// The alert flags, which `up` always reuses from `last-start.toml`, because nobody notices when alerts stop.
+///
+/// The other saved settings are reused only if the new start sets no beacon node. A start that sets one is taken to have a complete
+/// configuration of its own.
 const CARRIED_OVER: [&str; 2] = ["notify", "heartbeat"];
 
 /// Flags whose default is a file in the node's directory.
@@ -39,10 +43,12 @@ const BESIDE_LOCK: [(&str, &str); 2] =
     [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
-    /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse.
+    /// Reads `last-start.toml`, the settings that the node last started with, and applies those that this command should reuse. Returns
+    /// true if it applied all of them, apart from the exceptions in `reuses`.
     ///
-    /// Returns true if the command reuses all saved settings, apart from the exceptions in `reuses`. Returns false if the file is missing
-    /// or unreadable, or if the command starts the node and another source already specifies a beacon node.
+    /// Returns false if the file is missing or unreadable. Also returns false if the command starts the node and a beacon node is already
+    /// set, because the given settings then count as complete. In that case, `up` still applies the saved alert flags, and flags that await
+    /// migration from 0.7.0.
     pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
         let last = match LastStart::read(directory, &mut self.warnings) {
             Ok(Some(last)) => last,
@@ -153,8 +159,10 @@ impl Settings {
         self.warnings.extend(warnings);
     }
 
-    /// Returns true if a value from `last-start.toml` was lost by accident, meaning that it is not in effect although the operator did not
-    /// change it. Editing the flag, environment variable or config file that supplied the value counts as changing it.
+    /// Returns true if a value from `last-start.toml` is no longer in effect, and the operator may not have intended that. A typical case
+    /// is a flag that was passed at the last start and left out this time.
+    ///
+    /// Overriding or clearing the value counts as intended. So does editing the config file that supplied it.
     fn is_dropped(&self, name: &str, value: &str, directory: &Path) -> bool {
         let Some(flag) = self.flag(name) else { return false };
         let is_replaced = self.given(name).is_some_and(|setting| {

@@ -48,11 +48,11 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     warnings
 }
 
-/// Undoes the migration from 0.7.0 for machine-specific addresses, by moving them from `phalanx.toml` back into `last-start.toml`. Returns
-/// the flags that could not be moved.
+/// Moves machine-specific addresses from `phalanx.toml` (`own`) back into `last-start.toml`, when a backup is restored. This affects only
+/// the lines that the upgrade from 0.7.0 wrote. Returns the flags that could not be moved and are lost.
 ///
-/// As in 0.7.0, `phalanx up` then reuses the addresses only if no beacon node is set. Setting one suggests that the node may have moved to
-/// another machine.
+/// As in 0.7.0, `phalanx up` then reuses the addresses only if no flag, variable or config file sets a beacon node. Setting one suggests
+/// that the node may have moved to another machine.
 pub(super) fn unmigrate_addresses(own: Option<&mut String>, last_start: Option<&mut String>) -> Vec<String> {
     let Some(own) = own else { return Vec::new() };
     let (text, addresses) = without_machine_addresses(own);

@@ -4,8 +4,10 @@ use super::Settings;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// Marks a command that starts the node, or checks its startup settings. Such a command reuses the settings in `last-start.toml` only
-    /// if no beacon node is set. Otherwise it drops them with a warning.
+    /// Marks a command that starts the node, or checks its startup settings.
+    ///
+    /// If no flag, variable or config file sets a beacon node, the command reuses the settings in `last-start.toml`. Otherwise the given
+    /// settings count as complete, and the saved ones are dropped with a warning.
     StartsNode,
     /// Marks a command that ignores keystore settings in Charon's environment variables and config files. Docker Compose files set those
     /// for other commands. If `phalanx run` used them, the node would sign alongside its validator client.
@@ -14,14 +16,16 @@ pub(super) enum Rule {
     ExcusesOnceIgnoredFlags,
     /// An unreadable `phalanx.toml` in the node's directory is an error instead of a warning.
     NeedsNodeFile,
-    /// `--data-dir` overrides a `lock-file` or `private-key-file` setting whose value is the default path, even if that value was set
-    /// explicitly.
+    /// If `data-dir` is set, a `lock-file` or `private-key-file` setting that spells out the default path in `.charon` is treated as unset.
+    /// The command then uses the file in the data directory.
     DropsDefaultPaths,
-    /// The command always uses `data-dir`, wherever it is set. Other commands prefer a node in the default data directory over a `data-dir`
-    /// from an environment variable or a config file.
+    /// The command always uses `data-dir`, whether it comes from a flag, an environment variable or a config file.
+    ///
+    /// Other commands ignore the variable and the config key if the default data directory contains a node, because earlier releases did
+    /// so.
     AlwaysTakesDataDir,
-    /// The directory given with `--data-dir` must exist. The command can run without a cluster lock, so with a wrong path it would not
-    /// fail, and could report on a different node.
+    /// The directory given with `--data-dir` must exist. The command can run without a cluster lock, so a mistyped path would not make it
+    /// fail. It would fall back to default settings, which may point at a different node.
     NeedsNamedDirectory,
     /// The command fails if `data-dir` from a variable or a file points to one node while the default directory contains another.
     RefusesTwoNodes,
@@ -31,13 +35,17 @@ pub(super) enum Rule {
     /// The command sets up a node, so the data directory need not contain one yet. It also gets two defaults: the node listens on the
     /// standard P2P port, and signs with its own keystores.
     SetsUpNode,
-    /// The command uses the same defaults as `phalanx up`, assuming that the node is run that way. The exceptions are when saved settings
-    /// are reused, when the node's files are named explicitly, and when the directory is Charon's.
+    /// The command assumes that the node will be started with `phalanx up`, and uses that command's defaults (see `SetsUpNode`). The rule
+    /// has no effect in these cases:
+    ///
+    /// - The settings in `last-start.toml` are reused.
+    /// - `lock-file` or `private-key-file` is set.
+    /// - The data directory looks like Charon's.
     AssumesSetUp,
     /// If the node was last started by `phalanx up`, the command uses the same default settings as `up`.
     FollowsLastStart,
-    /// The command accepts and ignores the flags of Charon's `create dkg` that are listed in `IGNORED_BY_DKG`. Without this rule, a command
-    /// that runs a node ignores flags of Charon's `run` instead.
+    /// The command accepts and ignores the flags of Charon's `create dkg` that are listed in `IGNORED_BY_DKG`. Commands that run a node
+    /// have their own list, `IGNORED`, for the flags of Charon's `run`.
     IgnoresCeremonyFlags,
 }
 

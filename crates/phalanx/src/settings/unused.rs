@@ -93,9 +93,11 @@ impl Settings {
         table.iter().find(|(ignored, _)| *ignored == name).map(|(_, why)| *why)
     }
 
-    /// Reports a setting that the command does not accept. All commands share the config files and environment variables, so a setting
-    /// meant for another command is usually ignored silently. Only a node warns about such a setting, because a node could run for months
-    /// while its operator believes that the setting applies.
+    /// Handles a setting that the command does not accept: warns, fails or ignores it, depending on the setting and its source.
+    ///
+    /// All commands share the config files and environment variables, so a setting meant for another command is usually ignored silently.
+    /// Commands that run or check the node, such as `run` and `up`, warn instead. A node could otherwise run for months while its operator
+    /// believes that the setting applies.
     pub(super) fn report_unused(&mut self, setting: &Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         let origin = &setting.origin;
@@ -257,7 +259,8 @@ impl Settings {
         self.warnings.extend(self.unreachable_address());
     }
 
-    /// Returns a warning if the node advertises an external address to its peers but does not listen on it.
+    /// Returns a warning if the node advertises an external address, but has no P2P listener that could receive connections to it. That is
+    /// the case if it does not listen at all, or only on loopback or the other IP version.
     fn unreachable_address(&self) -> Option<String> {
         let external = self.get("p2p-external-ip").or(self.get("p2p-external-hostname"))?;
         let default =

@@ -32,7 +32,8 @@ impl Settings {
         words
     }
 
-    /// Scans the command line and returns the flags that have a value. Returns `None` if a subcommand is missing.
+    /// Scans the command line, records which subcommand it selects, and returns the flags that have a value. Returns `None` if it does not
+    /// select a complete command, such as `phalanx slashing` without a subcommand.
     pub(super) fn read_words(&mut self, words: &[OsString]) -> Option<Vec<Setting>> {
         let mut command = self.program.clone();
         let mut given = Vec::new();

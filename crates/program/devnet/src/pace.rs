@@ -21,7 +21,8 @@ const GREATEST_SLOWNESS: f64 = 6.0;
 /// Signatures created and verified per second on the reference machine, which has two idle CPUs.
 const REFERENCE_RATE: f64 = 450.0;
 
-/// The maximum number of benchmark threads. A slot's work is a sequence of steps that more CPUs do not shorten.
+/// The maximum number of threads in the signing benchmark. Much of a slot's work is sequential, so counting more CPUs would overestimate
+/// how short a slot can be.
 const MOST_THREADS: usize = 4;
 
 /// The slot duration that four unoptimised nodes with 32 validators can keep up with on the reference machine.

@@ -41,7 +41,7 @@ impl UnknownReason {
 }
 
 impl Fee {
-    /// Describes what the block paid and which operator chose it.
+    /// Describes what the block paid, and which operator's node proposed the block to the cluster as consensus leader.
     pub fn text(&self) -> String {
         if self.outcome == FeeOutcome::Unknown {
             return self

@@ -49,14 +49,17 @@ pub struct Fee {
     pub outcome: FeeOutcome,
     /// The fee recipient address in the block itself. In a builder's block this is usually the builder's address.
     pub named_address: Option<Address>,
-    /// The amount that the fee recipient received, if the chain shows one. If `outcome` is `Underpaid`, `Diverted` or `Missing`, this is an
-    /// upper bound.
+    /// The amount that the fee recipient received, if the chain shows one.
+    ///
+    /// If `outcome` is `Underpaid`, `Diverted` or `Missing`, this is an upper bound. The exact payment is not always visible, so a fault is
+    /// reported only if even the highest possible amount is too low.
     pub paid_gwei: Option<u64>,
     /// The evidence for `paid_gwei`.
     pub evidence: FeeEvidence,
     /// What this node's own block for the slot would have paid, if it had one.
     pub own_block_gwei: Option<u64>,
-    /// The operator whose node chose the block as consensus leader, if known. Always `None` if the fee check was inconclusive.
+    /// The operator whose node chose the block as consensus leader, if known. Always `None` if `outcome` is `Unknown`, so that no operator
+    /// is blamed without evidence.
     pub leader: Option<String>,
     /// Why the outcome is unknown.
     pub reason: Option<UnknownReason>,
@@ -64,9 +67,11 @@ pub struct Fee {
     pub builder: Option<String>,
     /// The amount that the bid pays from the builder's stake.
     pub bid_gwei: Option<u64>,
-    /// The amount that the builder promised to pay inside the payload, in addition to `bid_gwei`.
+    /// The amount that the builder promised to transfer to the fee recipient within the execution payload. It is in addition to `bid_gwei`,
+    /// but the protocol does not enforce it. `None` unless the block has a builder's bid (Gloas).
     pub promised_gwei: Option<u64>,
-    /// The part of `promised_gwei` that counts towards the bid, given the cluster's trust limit for this builder at the time of the check.
+    /// The part of `promised_gwei` that the cluster counts when it compares bids. A builder can break its promise, so the cluster sets a
+    /// limit for each builder. This is `promised_gwei` capped at that limit, as it was at the time of the check.
     pub trusted_gwei: Option<u64>,
     /// The amount that the payload paid towards `promised_gwei`, if known.
     pub promise_paid_gwei: Option<u64>,
@@ -211,13 +216,14 @@ impl Fee {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.promised_gwei)
     }
 
-    /// Returns true if the builder paid less than `trusted_gwei`. That is the part of the builder's promised payment that the cluster
-    /// counts when it compares bids.
+    /// Returns true if the builder paid less than the cluster trusted it to pay. `trusted_gwei` is that amount: the part of the promised
+    /// payment that counts when bids are compared.
     pub fn is_trust_broken(&self) -> bool {
         self.promise_paid_gwei.is_some_and(|paid| Some(paid) < self.trusted_gwei)
     }
 
-    /// Marks the outcome as unknown for this reason, and clears `leader`.
+    /// Marks the outcome as unknown for this reason. Also clears `leader`, the operator who chose the block, so that nobody is blamed
+    /// without evidence.
     #[must_use]
     pub fn unknown(self, reason: UnknownReason) -> Fee {
         Fee { outcome: FeeOutcome::Unknown, reason: Some(reason), leader: None, ..self }
@@ -231,8 +237,10 @@ impl Fee {
         Fee { outcome, paid_gwei: Some(paid_gwei), evidence, ..self }
     }
 
-    /// Removes claims that have no evidence from a `Fee` that was read from the database. A `diverted` outcome that release 0.3.0 stored
-    /// without evidence becomes unknown. If the outcome is unknown, `leader` (the operator who chose the block) is cleared.
+    /// Corrects a `Fee` that was read from the database, so that it blames nobody without evidence.
+    ///
+    /// Release 0.3.0 could store `Diverted` (the fees went to another address) without evidence. Such an outcome becomes `Unknown`.
+    /// Whenever the outcome is unknown, `leader`, the operator who chose the block, is cleared.
     #[must_use]
     pub fn without_guesses(self) -> Fee {
         match (self.outcome, self.evidence) {

@@ -31,8 +31,10 @@ pub(super) const KEPT_DAYS: u32 = 366;
 /// The number of epochs for which attestation inclusion is retained: one day on Gnosis Chain, which has the shortest epochs.
 pub(super) const INCLUSION_EPOCHS: u64 = 1_080;
 
-/// The names of the database tables that are pruned, each with its row limit. On a large network, the limits hold a year of history even
-/// with many missed duties. On a small network a cluster proposes more often, and may reach them sooner.
+/// The names of the database tables that are pruned, each with its row limit.
+///
+/// On a chain with many validators, such as mainnet, the limits hold a year of history even with many missed duties. On a chain with few
+/// validators, the cluster proposes more often, and may reach the limits sooner.
 const KEPT_ROWS: [(&str, i64); 6] = [
     ("losses", 600_000),
     ("proposals", 50_000),
@@ -315,7 +317,8 @@ impl HistoryFile {
         self.write(|file| self.remove(file, epoch))
     }
 
-    /// Marks all epochs before `before` as final, so that they can no longer be replaced or reverted.
+    /// Marks all epochs before `before` as final in this database. Until then, an epoch's stored results can be overwritten or removed, for
+    /// example after a reorg. Afterwards, such attempts are ignored.
     pub fn settle(&self, before: Epoch) -> Result<(), FileError> {
         self.write(|file| {
             Ok(file.execute("DELETE FROM open_epochs WHERE epoch < ?", [signed(before.0)]).map(drop)?)

@@ -45,8 +45,8 @@ pub(super) struct SeenDuty {
     pub(super) missed: BTreeMap<GroupKey, Miss>,
     /// The payload value in Gwei of each candidate block that this node fetched.
     pub(super) offers: BTreeMap<Hash, u64>,
-    /// The builder bid of each candidate block that this node fetched, by the block's hash. Only bids that promise a payment inside the
-    /// payload are listed.
+    /// The builder bid of each candidate block that this node fetched, keyed by the hash that consensus messages use for the block. Only
+    /// includes bids in which the builder promises to pay through the execution payload, beyond what it pays from its stake.
     pub(super) promises: BTreeMap<Hash, BuilderBid>,
     pub(super) decided: Option<Hash>,
     /// The consensus leader that chose the decided block.
@@ -194,10 +194,12 @@ impl Journal {
     }
 
     /// Returns the operator who chose the cluster's block in this slot, and what this node's own candidate block would have paid, in Gwei.
-    /// Of several candidates the cheapest counts, so that one beacon node's inflated value cannot make the chosen block look underpaid.
     ///
-    /// `worth_gwei` values a bid in which a builder promises a payment. It replaces the beacon node's value, which may assume that the
-    /// whole promise is kept.
+    /// If this node fetched several candidates, returns the lowest value. That way, one beacon node's inflated value cannot make the chosen
+    /// block look underpaid.
+    ///
+    /// A builder's bid may promise a payment that the protocol does not enforce, and the beacon node's value may count it in full. For such
+    /// a candidate, the value comes from `worth_gwei` instead.
     pub fn proposal(
         &self,
         slot: Slot,

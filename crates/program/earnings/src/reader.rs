@@ -458,8 +458,10 @@ fn harmless(text: &str) -> String {
     text.chars().filter(|character| !character.is_control()).take(200).collect()
 }
 
-/// Reads an operator's name from a row with the name in column 1 and the position in column 2. A departed operator's name gets a prefix,
-/// because another operator may now have the same number.
+/// Reads an operator's name from a row with the name in column 1 and the position in column 2.
+///
+/// A departed operator has no position, and its name is prefixed with "former". Names include the operator's number, which may now belong
+/// to someone else.
 fn name(row: &Row<'_>) -> rusqlite::Result<String> {
     let previous = if optional(row, 2)?.is_none() { "former " } else { "" };
     Ok(format!("{previous}{}", text(row, 1)?))

@@ -93,12 +93,16 @@ pub(crate) struct Received {
     /// The priority fees that the cluster received, as shown by its balance increase. Only set if the payload names the cluster's address
     /// as its fee recipient.
     pub(crate) priority_fees: Option<Bound>,
-    /// The part of the fee recipient's balance increase that is not explained by withdrawals or by ordinary transfers. The last transaction
-    /// is not subtracted, because builders pay the proposer in it. `None` if the increase is unknown, or if the builder's payment failed.
+    /// The fee recipient's balance increase, minus withdrawals and the transfers in all but the last transaction. The last one is where
+    /// builders pay the proposer, so its value stays in this amount.
+    ///
+    /// `None` if the increase is unknown. Also `None` if the last transaction failed and the payload names another fee recipient, so that
+    /// unrelated income is not mistaken for the builder's payment.
     unexplained: Option<Bound>,
     /// An upper bound on what the fee recipient received from all sources.
     pub(crate) most: Option<Bound>,
-    /// Why only bounds on the fee recipient's income are known, and not the exact amount. Reported if the fee check's outcome is unknown.
+    /// Why the exact payment is not known. If the bounds cannot show whether the fee recipient was paid, the block's fee record gets this
+    /// reason.
     pub(crate) reason: UnknownReason,
 }
 
@@ -183,11 +187,14 @@ impl LastTransaction {
         self.has_succeeded == Some(false)
     }
 
-    /// Returns the amount that the transaction provably paid to the fee recipient.
+    /// Returns a lower bound on what this transaction paid the fee recipient, with the evidence for it. The bound is zero if nothing can be
+    /// proved.
     ///
-    /// - `gain` is the recipient's balance increase.
+    /// The proof is either a successful receipt, or a balance increase that matches the transaction's value apart from priority fees.
+    ///
+    /// - `gain` is the recipient's balance increase in the block.
     /// - `unexplained` is that increase minus the transfers in earlier transactions.
-    /// - `most_fees` is an upper bound on the priority fees in `unexplained`.
+    /// - `most_fees` is the largest amount of priority fees that `unexplained` can include.
     fn payment(&self, gain: Option<Gain>, unexplained: Option<u128>, most_fees: u128) -> Bound {
         if self.has_failed() {
             return Bound::default();
@@ -310,10 +317,11 @@ impl Received {
     }
 }
 
-/// Returns an upper bound on what the fee recipient received, or `None` if the recipient also spent funds in the block.
+/// Returns an upper bound on what the fee recipient received, based on its balance increase `gain`. Returns `None` if `gain.has_spent` is
+/// set, because the recipient then spent an unknown amount.
 ///
-/// The bound is normally the balance increase `gain`. If that is less than `transferred`, the sum of the block's transfers to the
-/// recipient, the recipient may have forwarded the money. The bound is then `gain` plus `transferred`.
+/// The bound is normally `gain`. But `gain` may be less than `transferred`, the sum of the block's transfers to the recipient. The
+/// recipient may then be a contract that passed those transfers on, so `transferred` is added to the bound.
 fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     if gain.has_spent {
         return None;
@@ -324,8 +332,11 @@ fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
     Some(Bound::by_balance(gain.wei))
 }
 
-/// Returns an upper bound on what the fee recipient received, by adding up the block's transfers to it. `offered_earlier` is their sum
-/// before the `last` transaction. Only valid if no transaction before `last` calls an unknown contract.
+/// Returns an upper bound on what the fee recipient received, by adding up the block's transfers to it. The sum is only a bound because a
+/// transfer may have failed.
+///
+/// `offered_earlier` is the sum of the transfers before the `last` transaction. The result is only valid if none of those earlier
+/// transactions calls an unknown contract.
 fn most_by_transfers(offered_earlier: u128, last: &LastTransaction) -> Option<Bound> {
     if last.has_failed() {
         return Some(Bound { wei: offered_earlier, evidence: FeeEvidence::Receipt });

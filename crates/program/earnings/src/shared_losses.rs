@@ -9,12 +9,14 @@ const USUAL_PERCENT: i64 = 80;
 /// An attestation earns the source reward only if it is included within this many slots.
 pub(crate) const SOURCE_SLOTS: u64 = 5;
 
-/// Returns the Gwei that an attestation lost, excluding network-wide losses. `empty_slots` is the number of empty slots directly after the
-/// attestation's slot.
+/// Returns the Gwei that an attestation lost, excluding losses that the network shared.
 ///
-/// A lost source, target or head reward is network-wide if too few validators earned it. The ideal reward scales with participation and the
-/// penalty does not, so their ratio gives the participation rate. A missed head vote has no penalty, so the head reward is compared with
-/// the source reward or penalty, whose weight in the spec is the same.
+/// A lost source, target or head reward is excluded if network participation in that vote was below `USUAL_PERCENT`. Participation is the
+/// ideal reward divided by the penalty, because the reward scales with participation and the penalty does not. A missed head vote has no
+/// penalty, so the source reward or penalty is used instead. Source and head have the same weight in the spec.
+///
+/// `empty_slots` is the number of empty slots directly after the attestation's slot. A reward is also excluded if those slots made timely
+/// inclusion impossible.
 pub(crate) fn own_loss(paid: &AttestationReward, ideal: &AttestationReward, empty_slots: u64) -> i64 {
     let mut lost = 0;
     if is_usual(ideal.target, paid.target.saturating_abs()) {

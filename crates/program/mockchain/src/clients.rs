@@ -52,7 +52,8 @@ pub(crate) enum Habit {
     LoadsOldBlocks,
     /// The client does not report validator liveness, because it was started without the flag that enables liveness tracking.
     TracksNoLiveness,
-    /// The client responds to a published blinded block with an empty 202.
+    /// The client responds to a blinded block with an empty 202, as if it left publishing to the relay. The mock still processes the block
+    /// as usual.
     LeavesBlocksToRelays,
     /// If a block is requested before its slot begins, the client builds no block for that slot, even when asked again.
     SpoilsEarlySlots,

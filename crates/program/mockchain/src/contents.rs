@@ -39,7 +39,7 @@ pub(crate) struct Plan {
     pub(crate) filling: Filling,
     /// Whether the payload is a builder's, with transactions that only it knows.
     pub(crate) by_builder: bool,
-    /// The builder that supplies the payload if `by_builder` is set (since Gloas).
+    /// The builder that supplies the payload of a Gloas block. Ignored before Gloas, and if `by_builder` is false.
     pub(crate) winner: crate::builders::Builder,
     /// The domain of a builder's signature in the slot, since Gloas.
     pub(crate) builder_domain: Domain,

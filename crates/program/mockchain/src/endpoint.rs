@@ -66,8 +66,8 @@ impl Endpoint {
         self.0.url.clone()
     }
 
-    /// Injects a fault from the current slot on. If the fault makes the beacon node stop following the chain, the node forgets the current
-    /// slot's block.
+    /// Injects a fault from the start of the current slot on. So if the fault stops the beacon node from following the chain, the node also
+    /// loses the current slot's block, even if it has already seen it.
     pub fn add(&self, fault: Fault) {
         self.add_during(fault, self.slot()..Slot(u64::MAX));
     }

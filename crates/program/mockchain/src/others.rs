@@ -18,8 +18,10 @@ use crate::keys::interop_key;
 use crate::state::{BlobSource, BlockRequest, ReceivedPayload};
 use crate::{Shared, validation};
 
-/// In every slot, performs the duties of the built-in validators, which stand in for the rest of the network. Also updates the chain's
-/// count of duties for the validators that were deposited after genesis. A slot that passes while the machine is asleep stays empty.
+/// In every slot, performs the duties of the built-in validators, which stand in for the rest of the network. A slot that passes while the
+/// machine is asleep stays empty.
+///
+/// Also tallies the performed and missed duties of the validators under test, which are those deposited after genesis.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut slot = Slot(0);
     loop {

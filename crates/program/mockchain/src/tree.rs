@@ -28,7 +28,8 @@ pub(crate) struct Block {
     pub(crate) target_votes: BTreeMap<Epoch, BTreeSet<ValidatorIndex>>,
     /// The validators whose attestations this block included, with the attestation's slot.
     pub(crate) included: Vec<(Slot, ValidatorIndex)>,
-    /// The included attesters that attested in the previous slot, to the correct target and head.
+    /// The validators that earn the head reward through this block. The block includes their attestations, which are for the slot just
+    /// before it and have the correct target and head.
     pub(crate) head_votes: Vec<ValidatorIndex>,
     /// The sync committee positions whose signatures this block included.
     pub(crate) sync_positions: Vec<usize>,
@@ -211,7 +212,8 @@ impl Tree {
         Some(finality)
     }
 
-    /// Returns a duty's dependent root on the head's branch: the root of the last block before `epoch`, or else the genesis root.
+    /// Returns the root of the last block before `epoch` on the head's branch, for use as a duty's dependent root. Returns the genesis root
+    /// if `epoch` is `None` or no such block is found.
     pub(crate) fn dependent_root(&self, epoch: Option<Epoch>) -> Root {
         self.dependent_root_on(&self.head, epoch)
     }
@@ -244,7 +246,8 @@ impl Tree {
         including.map(|block| block.header.slot).min()
     }
 
-    /// Whether a block is on the branch of `tip`. True for blocks that are no longer kept.
+    /// Whether `root` is `tip` or one of its ancestors. A `root` that is not in memory is assumed to be an old ancestor, so the result is
+    /// true even for a pruned orphan.
     pub(crate) fn is_on_branch(&self, root: &Root, tip: &Root) -> bool {
         let Some(block) = self.any_block(root) else { return true };
         self.ancestor(tip, block.header.slot).is_some_and(|there| there.root == *root)

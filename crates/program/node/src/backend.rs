@@ -25,7 +25,8 @@ use crate::chain::progress::Progress;
 /// The maximum number of validator API requests queued for the engine.
 pub(crate) const REQUESTS: usize = 1_024;
 
-/// How long to delay the error response to an attestation data request when none of the cluster's validators attests in that slot.
+/// How long to delay the error response to an attestation data request when none of the cluster's validators attests in that slot. Vero
+/// retries such a request immediately, and would otherwise flood the engine.
 const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 
 /// How long to hold a validator client's `SignedBuilderRequestAuth` messages, which authenticate a proposer to builders, while the engine
@@ -52,7 +53,8 @@ pub(crate) struct EngineBackend {
     requests: mpsc::Sender<EngineRequest>,
     client: Client,
     progress: Arc<Progress>,
-    /// The node's own signers. A validator client's submissions for their validators are refused.
+    /// The signers of the node's built-in validator client. An external validator client may not submit messages for a validator that they
+    /// sign for.
     signers: Option<Arc<Signers>>,
     /// Provides the current slot and the published proposer preferences.
     chain: Option<ChainClient>,
@@ -72,8 +74,11 @@ impl EngineBackend {
         EngineBackend { signers, ..self }
     }
 
-    /// Attaches the chain client. The backend then checks submitted proposer preferences against the published ones and the cluster's gas
-    /// limit, and routes a client's head requests through the engine.
+    /// Attaches the chain client, which enables two features:
+    ///
+    /// - Submitted proposer preferences are checked against the published ones and the cluster's gas limit.
+    /// - The engine chooses the head root that a validator client gets for sync committee messages. Partial signatures only combine if the
+    ///   nodes sign the same root.
     pub(crate) fn on_chain(self, chain: ChainClient) -> EngineBackend {
         EngineBackend { chain: Some(chain), ..self }
     }
@@ -119,8 +124,10 @@ impl EngineBackend {
         }
     }
 
-    /// Submits the items to the engine. An item is rejected instead if its validator is slashed, or if this node signs for that validator
-    /// itself.
+    /// Submits a validator client's `items` to the engine, and returns one result per item.
+    ///
+    /// An item is rejected if its validator is slashed. An external client's item is also rejected if the node's built-in validator client
+    /// already signs for that validator.
     async fn submit_allowed<T>(
         &self,
         items: Vec<T>,
@@ -408,8 +415,10 @@ impl Backend for EngineBackend {
     }
 }
 
-/// Returns the validator client's `items`, except those that were rejected for a wrong signature. The caller reads the client's settings
-/// from these items, which works even if an item was rejected for another reason.
+/// Returns the `items` that a validator client submitted, except those whose entry in `results` reports a wrong signature.
+///
+/// Items that were rejected for another reason are kept. They still show how the client is configured, for example which fee recipient it
+/// uses.
 fn without_wrong_signatures<'a, T>(
     items: &'a [T],
     results: &[Result<(), ApiError>],
@@ -461,8 +470,10 @@ fn api_error(reason: Reason) -> ApiError {
     ApiError::new(status, reason.code(), reason.text())
 }
 
-/// Converts most rejections of a request for an aggregate, contribution or payload to a 404. Clients accept a 404, but treat any 5xx as a
-/// failing server.
+/// Converts the engine's rejection of a request for an aggregate, contribution or payload to a 404. Validator clients accept a 404, but
+/// treat any 5xx as a failing server.
+///
+/// `TooEarly`, `TooManyRequests` and `DutiesUnknown` keep their usual status codes.
 fn not_found_error(what: &str, reason: Reason) -> ApiError {
     match reason {
         Reason::TooEarly | Reason::TooManyRequests | Reason::DutiesUnknown => api_error(reason),

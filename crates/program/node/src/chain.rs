@@ -149,8 +149,8 @@ impl ChainClient {
         ChainClient { deadline: Some(deadline), ..self.clone() }
     }
 
-    /// Returns a client with a channel to the engine. The client uses it to report the head block's payload early, while this node's own
-    /// block is still being built.
+    /// Returns a client that can send the head block's payload hash to the engine as soon as the hash is known. The engine may need it to
+    /// validate a leader's block before this node's own block has been built.
     pub(crate) fn reporting_to(self, inputs: mpsc::Sender<Input>) -> ChainClient {
         ChainClient { early_inputs: Some(inputs), ..self }
     }

@@ -125,11 +125,13 @@ impl BeaconNodes {
         })
     }
 
-    /// Marks the forks that all main (non-fallback) beacon nodes have finalized as settled, meaning that they can no longer change. Returns
-    /// the latest epoch that any main beacon node has finalized.
+    /// Marks forks as settled, meaning that they can no longer change, once all main (non-fallback) beacon nodes have finalized them.
+    /// Returns the highest finalized epoch that these beacon nodes report.
     ///
-    /// Nothing is settled while the main beacon nodes disagree, because a beacon node with different forks is not used and so reports no
-    /// finalized epoch. Nothing is settled either while a main beacon node is unreachable, since it might disagree.
+    /// Nothing is settled if a main beacon node is unreachable, because it might have a different fork schedule. Nothing is settled either
+    /// while they disagree about an unsettled fork. The beacon node that differs is then out of use, so its finalized epoch is unknown.
+    ///
+    /// A beacon node that contradicts the chain's constants or settled forks is ignored.
     async fn settle(&self, chain: &mut KnownChain, reported: &[ReportedSpec]) -> Option<Epoch> {
         if reported[..self.main].iter().any(Result::is_err) {
             return None;

@@ -172,8 +172,8 @@ struct Changes<'a> {
     stored: StoredPool,
     ceremony: Ceremony,
     combining: Combining,
-    /// The suggested cluster changes that `record_exits` has already written to the exit record, the file that tracks who holds exit
-    /// signatures.
+    /// The suggested cluster changes that `record_exits` has already processed. A change can give operators signed exits, and
+    /// `record_exits` saves which operators hold them.
     recorded: BTreeSet<Id>,
     /// The suggested cluster changes that involve exit signatures, and for which `record_exits` failed to record who holds those
     /// signatures. The write is retried, but its failure is logged only once.
@@ -182,8 +182,10 @@ struct Changes<'a> {
 }
 
 impl Changes<'_> {
-    /// Starts the actions that are due, while holding the suggestion pool's file lock. The lock ensures that an operator can decline a
-    /// change only before the change's action starts. Returns false if a command holds that lock.
+    /// Starts the work that is due for suggested cluster changes, such as the key ceremony for an agreed change.
+    ///
+    /// Holds the file lock on the stored suggestions meanwhile, so that the operator cannot decline a change while its work is being
+    /// started. Returns false, without starting anything, if a `phalanx` command holds that lock.
     fn start_due_actions(&mut self) -> Result<bool, store::Error> {
         let now = unix_now();
         // Taking the file lock would create the directory of suggestions. So skip the lock if there have been no suggestions.

@@ -10,7 +10,9 @@ use diagnosis::gloas::Gap;
 use eth::{Address, Slot};
 
 /// For how many epochs the node keeps reporting a mismatched or unreadable proposer setting, such as a fee recipient, after the validator
-/// client last sent it. Clients resend their settings every epoch, but may stop at the Gloas fork.
+/// client last sent it.
+///
+/// Clients resend their settings every epoch, but may stop at the Gloas fork. Without this limit, the report might then never clear.
 const SETTING_EPOCHS: u64 = 4;
 
 /// The maximum number of builder requests recorded per slot.
@@ -54,7 +56,8 @@ struct Signed {
 pub(crate) struct ClientEvidence {
     /// Whether the validator client has sent proposer settings, such as a fee recipient, for any of the validators that it must sign for.
     pub(crate) has_sent_settings: bool,
-    /// The latest client settings that differ from the cluster's, with the slot in which they arrived.
+    /// The proposer settings, such as fee recipients, in which the validator client differs from the cluster. Keyed by validator and by the
+    /// kind of request that carried the setting. Each entry has the slot in which the setting last arrived.
     differing: BTreeMap<(GroupKey, Source), (Slot, Comparison)>,
     /// The request kinds whose latest request could not be parsed, with the slot of that request.
     unreadable: BTreeMap<Source, Slot>,
@@ -99,11 +102,12 @@ impl ClientEvidence {
         self.proposers.extend(proposers.filter(|(slot, _)| slots.contains(slot)));
     }
 
-    /// Removes the proposals in slots before `now`, and checks the messages that the validator client sent for them. Returns the slot and
-    /// the problems of the latest proposal that could be checked.
+    /// Removes the proposals in slots before `now`, and checks the proposer preferences and builder authorizations that the validator
+    /// client sent for them. Returns the slot and the problems of the latest proposal that could be checked.
     ///
-    /// `had_to_send` says whether this process should have received the client's messages for a proposal. If it returns true, missing
-    /// messages are problems. If it returns false, the proposal is checked only if its proposer preferences arrived.
+    /// Missing messages count as problems only if `had_to_send` returns true for the proposal. It returns false if, for example, the client
+    /// may have sent them before this node restarted. Such a proposal is skipped, unless its preferences did arrive and can be compared
+    /// with the cluster's settings.
     pub(crate) fn close_proposals(
         &mut self,
         now: Slot,

@@ -29,7 +29,8 @@ pub struct Config {
     /// Rate-limited beacon nodes, used when no other one is healthy. Like fallbacks, they are not trusted for the chain's constants and
     /// fork schedule.
     pub spare_beacon_node_endpoints: Vec<Url>,
-    /// How many beacon nodes must agree on an attestation's source and target, even while others are down.
+    /// How many of this node's beacon nodes must agree on an attestation's source and target before it accepts them. The number is not
+    /// lowered when some beacon nodes are down. `None` sets no minimum.
     pub beacon_node_quorum: Option<u8>,
     /// Whether two different consensus clients and two different execution clients, on this node or its peers, must agree on an
     /// attestation's source and target.
@@ -61,7 +62,8 @@ pub struct Config {
     pub validator_api_tls: Option<TlsFiles>,
     /// The validator client's proposer config, if it is not at the default path.
     pub proposer_config_file: Option<PathBuf>,
-    /// Whether the validator client signs only full blocks. If so, no node in the cluster may blind its locally built blocks.
+    /// Whether this node's validator client cannot sign blinded blocks. A consensus leader normally blinds even a locally built block
+    /// before sending it to its peers. No leader does so while a node with this setting is connected.
     pub full_blocks: bool,
     /// The listen address for the metrics and health endpoints.
     pub monitoring_address: SocketAddr,
@@ -133,7 +135,8 @@ pub enum OptionalRequests {
     Off,
     /// Send requests that no duty needs, but only if they need no historical state, and only while the beacon node responds quickly.
     Recent,
-    /// Send all requests that no duty needs, including those for historical states, even if a response takes a whole slot.
+    /// Send all optional requests, such as those that track rewards and inclusion. This includes requests for historical states, and allows
+    /// a response to take a whole slot.
     All,
 }
 

@@ -127,8 +127,10 @@ impl Collector {
         self.file.path().to_owned()
     }
 
-    /// Collects earnings, and never returns. A corrupt history file is replaced once. After any other file error, the collector waits one
-    /// epoch and retries.
+    /// Collects earnings, and never returns.
+    ///
+    /// The first time that the history file is corrupt, it is moved aside and an empty one is started. If that happens again, or after any
+    /// other file error, the collector waits one epoch and retries.
     pub(crate) async fn run(mut self) {
         let mut logged = None;
         let mut has_begun_anew = false;

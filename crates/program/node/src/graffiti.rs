@@ -36,8 +36,8 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
     keys.zip(texts).map(|(key, text)| Ok((key, bytes(text)?))).collect()
 }
 
-/// Checks that each comma-separated part of `text` fits into a block's graffiti field. A longer part is invalid however the text is later
-/// divided among the validators.
+/// Checks that each comma-separated part of `text` fits into a block's graffiti field. The text is used either whole or as a list with one
+/// part per validator, and a part that is too long is invalid in both cases.
 pub(crate) fn check(text: &str) -> Result<(), Error> {
     parts(text).try_for_each(|part| bytes(part).map(drop))
 }

@@ -218,8 +218,8 @@ impl Keeper {
         }
     }
 
-    /// Signals that the node has read its files and bound its ports. If another process holds the ledger, the node cannot start, so no
-    /// signal is sent.
+    /// Signals that the node has read its files and bound its ports, which triggers the `prepared` callback passed in at startup. Sends no
+    /// signal if another process has locked the slashing protection database, because the start is then going to fail.
     fn signal_prepared(&self) {
         let has_opened_ledger = self.opened.get().is_some();
         let is_used_by_other =

@@ -100,8 +100,8 @@ impl OpenFiles {
         OpenFiles(*LIMIT.get_or_init(read))
     }
 
-    /// Returns the maximum number of connections to the validator API, or to a relay's HTTP server. A forwarded request uses a second file
-    /// descriptor.
+    /// Returns the maximum number of connections to the validator API, or to a relay's HTTP server. It is a quarter of the open file limit,
+    /// up to 1,024. A connection needs one descriptor, and a second one while its request is being forwarded.
     pub(crate) fn api_connections(self) -> usize {
         self.part(4, 1_024)
     }

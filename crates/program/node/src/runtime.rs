@@ -116,8 +116,10 @@ pub(crate) struct Runtime {
     stored_exits: Vec<SignedVoluntaryExit>,
     /// The versions, protocols and block types that the cluster has negotiated, as last logged. Kept so that only changes are logged.
     common: Option<priorities::Common>,
-    /// The head that the engine switched to in the current step. After the step, the runtime checks whether this head is the agreed block
-    /// of a pending proposal. If so, it sends the engine a `Published` input.
+    /// The new chain head, if the engine chose one while handling the current input.
+    ///
+    /// Afterwards, the runtime checks whether this head is a block that the cluster agreed on and a peer published. If so, it sends the
+    /// engine a `Published` input, so that the proposal does not count as missed.
     followed: Option<duty::Head>,
     published: telemetry::event_log::PublishedLog,
 }

@@ -1,4 +1,4 @@
-//! Polls the execution node for the node's metrics.
+//! Polls the execution client's version, which Phalanx reports in its metrics.
 
 use std::time::Duration;
 

@@ -17,7 +17,8 @@ use super::schema::{Bytes, Line};
 use super::signature_mark::{MARK, mark, mark_own};
 use super::whole_block;
 
-/// The share index that every recorded set of partial signatures uses, regardless of its sender.
+/// The placeholder share index in every recorded set of partial signatures. With it, different peers' sets for the same messages encode to
+/// the same bytes, which compress well. The reader derives the real index from the sender.
 const FIRST_SHARE: ShareIndex = ShareIndex::new(1).expect("1 is not 0");
 
 /// The estimated size of an input in bytes, excluding its list items.

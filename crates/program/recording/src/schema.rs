@@ -54,7 +54,8 @@ pub(super) struct Header {
     pub(super) spec: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cluster: Option<Cluster>,
-    /// The whole cluster lock, which format 2 stores instead of `cluster`.
+    /// The whole cluster lock. Only recordings in the older format 2 have it. Newer ones store just the cluster details in the `cluster`
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lock: Option<Box<RawValue>>,
 }
@@ -185,11 +186,12 @@ pub(crate) enum Line {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         committed_by_parent: Option<eth::Hash32>,
     },
-    /// Wraps an input with its source. Used for:
+    /// Wraps an input to record where it came from. `source` is the index of a beacon node or a peer. The wrapper is used only where the
+    /// default would be wrong:
     ///
-    /// - an input from a beacon node other than the first;
-    /// - a failed request that identifies its beacon node;
-    /// - a consensus message delivered by a peer other than its signer.
+    /// - A beacon node's input is from beacon node 0 by default.
+    /// - A failed fetch has no specific beacon node by default.
+    /// - A consensus message is delivered by its signer by default.
     From {
         source: u8,
         input: Box<Line>,
@@ -235,9 +237,11 @@ pub(crate) enum Line {
         /// True if the beacon node knows `block`, the block root that it was asked to look up, and that block is from the duty's own slot.
         #[serde(default, skip_serializing_if = "is_false")]
         of_slot: bool,
-        /// If `block` is the parent of a proposed block, the number of blocks that the proposal would skip, capped at 2. These are the
-        /// blocks that the beacon node has verified after `block` and before the duty's slot. See [`duty::BlockPosition`] for this field
-        /// and `checkpoint`.
+        /// If `block` is the parent of a proposed block, the number of blocks that the proposal would skip. Otherwise 0. These are the
+        /// blocks that the beacon node has verified after `block` and before the duty's slot.
+        ///
+        /// The count is capped at 2, because validation treats all higher counts the same. See [`duty::BlockPosition`] for this field and
+        /// `checkpoint`.
         #[serde(default, skip_serializing_if = "is_zero")]
         later_blocks: u8,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -251,8 +255,10 @@ pub(crate) enum Line {
     },
     /// A consensus message in Charon's encoding, which embeds all values that the message refers to.
     Consensus(Bytes),
-    /// A consensus message that Charon's encoding cannot represent, stored in Phalanx's own wire format. `values` holds the proposed
-    /// values, such as blocks, that were attached to the message.
+    /// A consensus message in Phalanx's own wire format. `values` holds the proposed values, such as blocks, that were attached to it.
+    ///
+    /// Used if Charon's encoding cannot represent the message. That is when it refers to a value that is not attached, or carries a block
+    /// that a Phalanx node has blinded itself.
     Vote {
         vote: Bytes,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -286,8 +292,10 @@ pub(crate) enum Line {
     PeerClock {
         peer: u8,
         ahead_ns: i64,
-        /// The margin of error of `ahead_ns`, the measured offset of the peer's clock. Older recordings lack this field and
-        /// `wall_ahead_ns`, and include the margin in `ahead_ns`.
+        /// The margin of error of `ahead_ns`, the measured offset of the peer's clock. It is half the measurement's round trip time.
+        ///
+        /// In older recordings, `ahead_ns` already allows for the margin. They lack this field and `wall_ahead_ns` (the offset of local
+        /// wall time from the monotonic clock), so both are read as 0.
         #[serde(default, skip_serializing_if = "is_zero")]
         doubt_ns: i64,
         #[serde(default, skip_serializing_if = "is_zero")]

@@ -22,10 +22,11 @@ pub(super) fn marked(mark: [u8; MARK]) -> SignatureBytes {
     SignatureBytes(bytes)
 }
 
-/// Replaces the signatures in the local validator client's attestations and sync committee messages with their 8-byte hashes (marks).
+/// Replaces the signatures in the local validator client's attestations and sync committee messages with 8-byte hashes (marks). This saves
+/// space, because signatures do not compress.
 ///
-/// Selection proofs and RANDAO reveals stay whole. Later submissions, such as aggregates and blocks, may embed these signatures, and the
-/// copies must still match in a replay.
+/// Selection proofs and RANDAO reveals stay whole. A later aggregate or block may embed one of them, and the two copies must still match in
+/// a replay.
 pub(super) fn mark_own(submission: &mut Submission) {
     match submission {
         Submission::Attestations(items) => {

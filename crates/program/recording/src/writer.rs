@@ -41,14 +41,15 @@ const GATHERING: Duration = Duration::from_millis(250);
 /// repeats far apart.
 const LEVEL: i32 = 1;
 
-/// The base-2 logarithm of the compression window's size in bytes. The writer and the reader each need that much memory. Most inputs repeat
-/// within a slot, because all peers send the same values.
+/// The base-2 logarithm of the compression window's size in bytes. The writer and the reader each need that much memory.
+///
+/// The window only has to cover about one slot of inputs. Most repetition is within a slot, because all peers send the same values.
 const WINDOW_LOG: u32 = 22;
 
 /// The size in bytes from which a line counts as large, as when it holds a block with blobs or many transactions.
 ///
-/// A few large lines fill the compression window, which a small cluster otherwise takes hours to do. So the writer starts a new zstd frame
-/// after large lines, to free that memory.
+/// The compression window takes up memory only as it fills. A small cluster's usual lines need hours to fill it, but a few large lines are
+/// enough. So the writer starts a new zstd frame one slot after the last large line, which frees that memory.
 const LARGE_LINE: usize = 512 << 10;
 
 /// The recorder's settings, and the engine configuration that it writes to each file's header.
@@ -410,7 +411,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Signatures for 2,000 validators, which count as about one MiB.
+    /// Returns an input with partial signatures for 2,000 validators. It uses about 1 MiB of its sender's quota in the recorder's queue.
     pub(crate) fn large_input() -> Input {
         let partial = |number: u16| {
             let mut key = [0; 48];

@@ -82,8 +82,10 @@ pub struct Options {
     pub p2p_relays: Vec<RelaySource>,
     /// Peer addresses that override those in the peers' node records.
     pub p2p_peers: Vec<PeerAddress>,
-    /// The public keys of the invitations that the operators joined with. Their nodes no longer use these keys, so a connection with one
-    /// means that someone else has a copy of the invitation. Such a connection aborts the ceremony.
+    /// The public keys of the invitations that the operators joined with.
+    ///
+    /// Each invitation yields a temporary key, which a node connects with only until it switches to its own key for the ceremony. So a
+    /// connection with an invitation's key now means that someone else has a copy of the invitation. Such a connection aborts the ceremony.
     pub invitations: BTreeMap<PeerIndex, NodePublicKey>,
     /// Another operator's copy of the finished lock. Used if this node missed the end of the ceremony and its peers have left.
     pub finished_lock: Option<Lock>,

@@ -17,7 +17,8 @@ use url::Url;
 /// Maximum size of a builder's status response, which should be empty.
 const STATUS_BYTES: usize = 64 << 10;
 
-/// This many slots after the fork, the head should be a Gloas block. Earlier states have no builders.
+/// How many slots after the Gloas fork to wait before looking up builders. By then the head should be a Gloas block. A state from before
+/// the fork has no builder registry.
 const FIRST_BLOCK_SLOTS: u64 = 2;
 
 /// Tests whether a remote signer supports all Gloas message types. Returns `None` if it does, or if Gloas is not scheduled.
@@ -88,7 +89,8 @@ pub enum BuilderKeys {
 }
 
 impl BuilderKeys {
-    /// Returns true if slot `now` is far enough past the Gloas fork for the chain to have builders.
+    /// Returns true if slot `now` is at least `FIRST_BLOCK_SLOTS` past the Gloas fork. Until then the head may still be a pre-Gloas block,
+    /// whose state has no builders to look up.
     pub fn can_be_known(spec: &Spec, now: Slot) -> bool {
         let earlier = spec.epoch_of(Slot(now.0.saturating_sub(FIRST_BLOCK_SLOTS)));
         first_epoch(spec).is_some_and(|first| first <= earlier)

@@ -76,9 +76,10 @@ pub async fn fetch_title(address: SocketAddr) -> Option<String> {
     if title.starts_with("Starting: ") { Some(title) } else { None }
 }
 
-/// Fetches the open exits of a running node.
+/// Fetches a running node's voluntary exits that are not on chain yet, whether or not enough operators have signed them.
 ///
 /// # Errors
+///
 /// The node does not respond, or does not return a valid list of exits.
 pub async fn fetch_exits(address: SocketAddr) -> Result<BTreeMap<GroupKey, OpenExit>, Error> {
     let failed = |why| Error::NoStatus { address, why };

@@ -1,8 +1,8 @@
 //! Detects burn addresses, from which funds can never be recovered. They are rejected on mainnet, but only cause a warning on other
 //! networks, where guides and tests use them.
 //!
-//! The address of a Lido vault on another network also counts as a burn address. The functions that check each validator's addresses also
-//! warn about a wrong fee recipient for Lido.
+//! The address of a Lido vault on another network also counts as a burn address. `check_validators` and `validator_warnings` also warn if a
+//! validator's fee recipient does not go with its withdrawal address under Lido's rules.
 
 use std::collections::BTreeSet;
 
@@ -64,10 +64,14 @@ pub fn warnings(chain: Version, payments: impl IntoIterator<Item = (Money, Addre
     BTreeSet::from_iter(payments).into_iter().filter_map(warning).collect()
 }
 
-/// Checks the addresses of new validators: each by itself as [`check`] does, and each pair against Lido's rules.
+/// Checks new validators for burn addresses, as [`check`] does. Also checks that each validator's fee recipient goes with its withdrawal
+/// address under Lido's rules.
+///
+/// Returns warnings about Lido fee recipients and, on networks other than mainnet, about burn addresses.
 ///
 /// # Errors
-/// An address burns money, and the chain is mainnet.
+///
+/// An address burns funds, and the chain is mainnet.
 pub fn check_validators(chain: Version, validators: &[ValidatorAddresses]) -> Result<Vec<String>, Burned> {
     check(chain, of_validators(validators))?;
     Ok(validator_warnings(chain, validators))

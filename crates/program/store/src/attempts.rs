@@ -11,11 +11,11 @@ use serde::de::DeserializeOwned;
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
 
-/// The size limit for reading the file of each component's latest result, and the file of dismissed failures. A node writes about 20 KiB.
+/// The maximum size of each of this module's two files, enforced when reading. A node writes about 20 KiB.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The maximum number of slots kept in the file that lists which failures the operator has dismissed. Older slots can be dropped, because
-/// the node also marks each failure as dismissed in its own file.
+/// The maximum number of slots in the file that `phalanx status --dismiss` writes. Older slots can be dropped, because the node copies each
+/// dismissal into the other file, where it stores the failures.
 const MOST_SLOTS: usize = 1_024;
 
 /// The files are world-readable, because the operator's command and the node may run as different users.

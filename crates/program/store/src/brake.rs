@@ -58,10 +58,11 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     serde_json::from_slice(&json).map(|content: Content| content.validators).map_err(damaged)
 }
 
-/// Returns copies of the files that store the brake's state. Empty files are left out. After a cluster change, the copies go into the new
-/// data directory.
+/// Returns copies of the files that store the state of the brake, which halts signing after a slashing. Empty files are left out. After a
+/// cluster change, the copies go into the new data directory.
 ///
 /// # Errors
+///
 /// As [`read`].
 pub fn copies(data: &DataDirectory) -> Result<Vec<Artefact>, Error> {
     let BrakeRecord { slashed, acknowledged } = read(data)?;

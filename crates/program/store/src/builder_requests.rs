@@ -28,9 +28,9 @@ struct Shared {
 }
 
 impl BuilderRequestStore {
-    /// Reads the requests that were signed before the restart. A missing or damaged file counts as empty.
+    /// Reads the builder authorizations that were signed before the restart. A missing or damaged file counts as empty.
     ///
-    /// The signatures are not verified, because a builder treats a forged request like a missing one.
+    /// The signatures are not verified here. The builder verifies them, and a forged authorization does no more harm than a missing one.
     pub fn load(data: &DataDirectory) -> BuilderRequestStore {
         let file = data.path(names::BUILDER_REQUESTS);
         let json = cluster_files::read("builder requests", &file, "", MAX_BYTES).unwrap_or_default();

@@ -66,10 +66,12 @@ pub struct NodeFiles<'a> {
 
 /// Writes one node's directory, which must be missing or empty.
 ///
-/// Replaces any leftover draft. Do not call this for one directory from two processes at once: one would delete the other's draft.
+/// The files go into a temporary directory first, and any such directory left by an earlier run is replaced. So do not call this for the
+/// same directory from two processes at once: one would delete the other's files.
 ///
 /// # Errors
-/// The directory is not free or cannot be created, or the files cannot be written.
+///
+/// The directory is not empty or cannot be created, or the files cannot be written.
 pub fn write_node(directory: &Path, node: &NodeFiles<'_>) -> Result<(), Error> {
     write_node_with(directory, node, &[])
 }

@@ -75,7 +75,7 @@ pub enum Error {
     },
     /// There is no slashing ledger at the configured path, but there is one beside the cluster lock.
     LedgerElsewhere {
-        /// The configured path.
+        /// The configured path of the slashing ledger, where no ledger exists.
         path: PathBuf,
         /// The path of the ledger that exists in the usual place, beside the cluster lock.
         usual: PathBuf,

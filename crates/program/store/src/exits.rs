@@ -164,9 +164,10 @@ impl ExitStore {
         exits::is_dropped(*key, epoch, |note| crate::prohibitions::is_set(&self.note_path(note)))
     }
 
-    /// Whether the operator has dropped this exit with `exit drop`.
+    /// Whether the node must not send this exit, because the operator has cancelled it with `exit drop`.
     ///
-    /// As a side effect, a dropped exit is also recorded in the file format of release 0.3.0, so that it stays dropped after a downgrade.
+    /// As a side effect, writes a marker file for that one exit if there is none. The cancellation may cover all of the validator's exits,
+    /// but release 0.3.0 only reads per-exit markers. This keeps the exit cancelled after a downgrade.
     pub fn withholds(&self, key: &GroupKey, epoch: Epoch) -> bool {
         let is_dropped = self.is_dropped(key, epoch);
         if is_dropped {

@@ -102,11 +102,14 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
 
 /// Adds registrations to the file. The entries of other validators stay unchanged.
 ///
-/// Each affected validator keeps at most two registrations: the newest one dated up to now, and the newest one dated in the future. A
-/// registration from the file does not count if it is dated more than [`CLOCK_TOLERANCE_S`] ahead. That limit does not apply to the new
-/// `registrations`.
+/// For each affected validator, stored registrations dated more than [`CLOCK_TOLERANCE_S`] ahead are deleted first. The new
+/// `registrations`, which the caller has verified, may have any date.
+///
+/// Of the remaining and new registrations, the validator keeps at most two: the newest one dated up to now, and the newest one dated in the
+/// future.
 ///
 /// # Errors
+///
 /// The file cannot be read or written.
 pub fn add(path: &Path, registrations: &[SignedValidatorRegistration]) -> Result<(), Error> {
     let affected_validators: BTreeSet<_> =

@@ -9,7 +9,8 @@ use serde_json::value::RawValue;
 /// How many bytes at the start of a file are searched for a format's keywords.
 const SEARCHED_BYTES: usize = 1 << 20;
 
-/// How deeply a document may be nested in lists, wrapper objects and quoted strings.
+/// How deeply a JSON document in a user's file, such as a signing history, may be nested. Each list, wrapper object or JSON string around
+/// the document counts as one level.
 const MAX_DEPTH: usize = 4;
 
 /// A kind of file that users supply, with the keywords that identify it.

@@ -69,9 +69,14 @@ impl LedgerControl {
         }
     }
 
-    /// Cancels the expiry of the key shares, if the ledger has stored one. Call this only if the ceremony has made no new key shares.
+    /// Lets the current key shares keep signing, by removing the expiry epoch that a key ceremony stored in the ledger. Does nothing if
+    /// there is none.
+    ///
+    /// Call this only if the ceremony has made no new key shares. Otherwise old and new shares could both sign, and get the validator
+    /// slashed.
     ///
     /// # Errors
+    ///
     /// The ledger cannot be reached or written. The expiry might then remain in the ledger, so repeat the call.
     pub async fn release(&self) -> Result<(), Error> {
         match self.execute(Command::Release).await? {

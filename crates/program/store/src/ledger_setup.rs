@@ -37,11 +37,13 @@ pub use markers::{
     trace_of_phalanx,
 };
 
-/// Checks that the node has a ledger or a readable signing history. This does not prove that a ledger can be created from that history. The
-/// ledger is not opened, and no file is written.
+/// Checks that the node has a ledger (its slashing protection database), or a readable EIP-3076 signing history from which to create one.
+/// This does not prove that creating it will succeed. The ledger is not opened, and no file is written.
 ///
 /// # Errors
-/// [`Error::NoLedger`] if both are missing. An unreadable signing history is an error even if there is a ledger.
+///
+/// [`Error::NoLedger`] if both are missing. An unreadable signing history is an error even if there is a ledger, because the node would
+/// import it at startup.
 pub fn require(data: &DataDirectory) -> Result<(), Error> {
     let path = data.ledger();
     let declared = declaration::find(data)?;
@@ -147,9 +149,10 @@ pub fn owner(lock: &Lock, genesis_validators_root: Root) -> Owner {
 pub struct ImportOutcome {
     /// The ledger's report on the import.
     pub imported: Imported,
-    /// The cluster's validators that are neither in the ledger nor in any history supplied so far.
+    /// The cluster's validators that still need a signing history: they are neither in the ledger nor in any history supplied so far.
     ///
-    /// New validators enter the ledger all at once, when this list is empty. Until then, the histories supplied for them wait in a file.
+    /// While this list is not empty, no validator is added to the ledger. The histories supplied for validators that the ledger lacks wait
+    /// in a file, and are then imported together.
     pub missing: Vec<GroupKey>,
 }
 

@@ -38,7 +38,7 @@ use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
 /// The name of the file with a copy of the lock that is being replaced.
 pub const PREVIOUS_LOCK: &str = "former-lock.json";
-/// The directory with the ceremony's result.
+/// The name of the subdirectory of `.phalanx.next` to which a key ceremony writes the node's new lock, keystores and signing history.
 pub const OUTPUT: &str = "node";
 const RECOVERED: &str = "recovered";
 const SWITCHING: &str = "switching";
@@ -304,10 +304,11 @@ impl LockRotation {
         Ok(false)
     }
 
-    /// Reads the next lock without verifying it. Returns `None` if there is no next lock.
+    /// Reads, without verifying it, the cluster lock that is staged to replace the current one. Returns `None` if there is none.
     ///
     /// # Errors
-    /// The lock or its signing history is damaged.
+    ///
+    /// The lock is damaged, or so is the signing history next to it, which gives the last epoch of the old key shares.
     pub fn next_lock(&self) -> Result<Option<NextLock>, Error> {
         let output = self.output();
         if !ledger_setup::exists(&output.join(names::LOCK))? {

@@ -119,7 +119,8 @@ table! {
     /// confirmation.
     pub(crate) SHARES_CONFIRMED = "shares-confirmed":
         place: Ledger, shape: File, writer: Commands, backup: Omitted, switch: Stays, access: Delete;
-    /// The public recovery keys of this node's backups.
+    /// One public key for each of this node's backups, which holds the matching private key. The node encrypts its current key shares to
+    /// these keys, so that an older backup can still recover them.
     pub RECOVERY_KEYS = "recovery-keys.json":
         place: Ledger, shape: File, writer: Commands, backup: Built(since_format: 3), switch: Stays, access: Read,
         damaged: "earlier backups cannot be restored after the next cluster change";
@@ -273,8 +274,8 @@ pub const LEDGER_LOG_SUFFIX: &str = "-wal";
 /// The suffix that is appended to the slashing protection database's path to get the path of a running node's control socket.
 pub(crate) const CONTROL_SOCKET_SUFFIX: &str = ".door";
 
-/// The ledger's path plus this suffix names a file for a declared signing history. That file is used if the cluster lock's directory is
-/// read-only.
+/// Appended to the ledger's path to name an EIP-3076 signing history that is waiting to be imported. This location is used if the cluster
+/// lock's directory is read-only.
 pub(crate) const SIGNING_HISTORY_SUFFIX: &str = ".signing-history.json";
 
 /// The suffix that a signing history file gets once it has been imported into the slashing protection database.

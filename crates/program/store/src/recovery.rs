@@ -1,7 +1,10 @@
 //! Reads and writes the two files that let a node restored from an old backup recover its current key shares.
 //!
-//! One file holds a public *recovery key* for each backup. The node encrypts its current shares to these keys, so that the backups can
-//! decrypt them. The other file holds the epoch at which the current shares replaced the previous ones.
+//! One file holds a public *recovery key* for each backup, and the backup holds the private key. The node encrypts its current shares to
+//! these keys and stores the result with its peers, where a restored node can fetch it.
+//!
+//! The other file holds the epoch at which the current shares replaced the previous ones. That epoch shows which of two cluster locks is
+//! newer.
 
 use cluster::Lock;
 use eth::Epoch;
@@ -34,8 +37,10 @@ pub(crate) fn note_begin(data: &DataDirectory, lock: &Lock, last_old_epoch: Epoc
     directory::replace_file(&data.path(names::SHARES_BEGIN), note.as_bytes(), 0o644)
 }
 
-/// Returns the [`Generation`] of `lock`, which is its position in the cluster's sequence of locks. The position depends on the epoch at
-/// which the lock's key shares replaced the previous ones, which is read from the file `names::SHARES_BEGIN`.
+/// Returns the [`Generation`] of `lock`, which shows whether it is older or newer than another of the cluster's locks.
+///
+/// Locks are ordered by the epoch at which their key shares replaced the previous ones, then by their number of validators. The epoch is
+/// read from the file `names::SHARES_BEGIN`.
 pub fn generation(data: &DataDirectory, lock: &Lock) -> Generation {
     let note = cluster_files::read("note", &data.path(names::SHARES_BEGIN), "", MAX_BYTES);
     parse_generation(&note.unwrap_or_default(), lock)

@@ -80,8 +80,8 @@ pub enum Switch {
     Brought,
     /// The file is deleted.
     Removed,
-    /// `LockRotation::switch` replaces or creates the file if the cluster change requires that. There is no common rule: each such file has
-    /// its own step.
+    /// `LockRotation::switch` replaces or creates the file if the cluster change requires it. Choosing this variant is not enough: the
+    /// switch needs its own code for each such file.
     Replaced,
 }
 

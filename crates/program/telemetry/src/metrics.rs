@@ -458,7 +458,8 @@ struct OfPriority {
     preference: String,
 }
 
-/// Gauges for the rank of each protocol preference that enough nodes share.
+/// Gauges for the cluster's negotiated ranking of the versions, protocols and block types that enough of its nodes support. Each gauge
+/// holds one option's rank, where 1 is the most preferred.
 #[derive(Clone, Default)]
 struct PriorityMetrics(Family<OfPriority, Gauge>);
 

@@ -16,7 +16,8 @@ pub struct Head {
     pub block: Root,
     /// The root of the block that determines the duties of the head's epoch. Zero if the node does not report it.
     pub previous_dependent_root: Root,
-    /// The root of the block that determines the duties of the following epoch. Zero if the node does not report it.
+    /// The root of the block that determines the attester duties of the epoch after the head's epoch. The name follows the Beacon API's
+    /// `current_duty_dependent_root`. Zero if the node does not report it.
     pub current_dependent_root: Root,
     /// Whether the execution client has not verified the block yet.
     pub is_optimistic: bool,

@@ -134,11 +134,11 @@ impl<N: Node> Client<N> {
         self.run_from(first)
     }
 
-    /// Like [`Client::run`], but starts with the slot `first`, even if that slot has already begun. This is safe only for new key shares,
-    /// which no process has signed with.
+    /// Like [`Client::run`], but starts with the slot `first`, even if that slot has already begun. This is safe only for new key shares.
+    /// With other shares, an earlier process may already have signed in that slot.
     ///
-    /// A slot's work is chosen once, at its start. So this first waits until the duties are known and the signer has key shares for
-    /// `validators` validators, but no longer than a quarter into that slot.
+    /// A slot's work is chosen only once. So this first waits until the duties are known and the signer has all its key shares, where
+    /// `validators` is the expected number. It stops waiting once a quarter of the slot `first` has passed.
     pub async fn run_with_new_shares(self: Arc<Self>, first: Slot, validators: usize) {
         let Parts { spec, clock, signer, .. } = &self.parts;
         let last_moment = spec.slot_start_ns(first) + spec.slot_duration_ns() / 4;

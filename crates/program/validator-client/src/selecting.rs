@@ -195,10 +195,11 @@ impl<N: Node> Client<N> {
         Ok((selected, are_all))
     }
 
-    /// Returns the signer's deadline for sync committee selection proofs. It is the time at which contributions are due, but at least a
-    /// sixth of a slot from now.
+    /// Returns the signer's deadline for sync committee selection proofs. It is the time at which the slot's contributions are due, but at
+    /// least a sixth of a slot from now.
     ///
-    /// The deadline is short because no contribution is made until the signer has finished with all the proofs.
+    /// No contribution is made until the signer has finished with all the proofs. With a later deadline, one slow proof could hold up all
+    /// contributions for longer.
     fn sync_selection_deadline(&self, slot: Slot) -> std::time::Instant {
         let spec = &self.parts.spec;
         let due_ns = spec.slot_start_ns(slot) + spec.contribution_due_ns(slot);

@@ -12,11 +12,11 @@ use blst::{MultiPoint, blst_p2, blst_p2_affine};
 
 use crate::native::points::{self, Curve, G2};
 
-/// The base in which each signature's random factor is written.
+/// The base in which each signature's random factor is written. Each digit of the factor is the signature's weight in one subgroup check.
 ///
-/// The subgroup check multiplies each signature by a random digit. A point outside the subgroup can have a component of order 13, the
-/// smallest prime that divides the curve's cofactor. Multiplying by a multiple of 13 cancels that component, so one digit in 13 misses the
-/// bad point. A larger base would not lower that rate.
+/// A point outside the subgroup can have a component of order 13, the smallest prime that divides the curve's cofactor. A weight that is a
+/// multiple of 13 cancels that component, and the check misses it. About one weight in 13 is such a multiple, so a larger base would not
+/// help.
 pub(super) const BASE: u8 = 13;
 const LARGEST: u8 = BASE / 2;
 const PLACES: usize = 18;
@@ -29,8 +29,9 @@ impl Factor {
     /// The number of bits in the absolute value of a `Factor`, the random scalar that multiplies one signature of a batch.
     pub(super) const BITS: usize = 66;
 
-    /// Builds one signature's random scalar from base-13 digits, lowest first. `next_value` must return random values in `0..BASE`. Each
-    /// value is shifted down by 6 (`LARGEST`), which gives a digit from −6 to 6.
+    /// Builds one signature's random scalar from 18 base-13 digits, lowest first. `BASE` explains the choice of 13.
+    ///
+    /// `next_value` must return random values in `0..BASE`. Subtracting 6 (`LARGEST`) turns each value into a digit from −6 to 6.
     pub(super) fn new(mut next_value: impl FnMut() -> u8) -> Factor {
         Factor(std::array::from_fn(|_| next_value() as i8 - LARGEST as i8))
     }
@@ -73,8 +74,8 @@ fn times_thirteen(point: &blst_p2) -> blst_p2 {
     points::sum(&points::sum(&G2::double(&four), &four), point)
 }
 
-/// Computes one digit's part of the random linear combination of `signatures`. Multiplies each signature by the base-13 digit at position
-/// `place` of its scalar in `factors`, and returns the sum.
+/// Returns a weighted sum of `signatures`. Each signature has a random scalar in `factors`, written as 18 base-13 digits. Its weight in
+/// this sum is the digit at position `place`.
 fn sum_at(place: usize, signatures: &[blst_p2_affine], factors: &[Factor]) -> blst_p2 {
     // Bucket i collects the signatures whose digit is ±(i + 1). Signatures with a negative digit are negated.
     let mut buckets: [Vec<blst_p2_affine>; LARGEST as usize] = Default::default();

@@ -89,8 +89,8 @@ enum Wrong {
     Pair,
     /// Three signatures get errors that cancel out.
     Triple,
-    /// One signature gets the error a·P, and another gets the error −b·P, for the same point P. The factors a and b are random numbers from
-    /// 1 to 4.
+    /// Adds the point a·P to one signature and −b·P to another. The integers a and b are random, from 1 to 4. These two errors could cancel
+    /// out if the batch check used small weights.
     WeightedPair,
 }
 

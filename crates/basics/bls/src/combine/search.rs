@@ -52,8 +52,11 @@ impl Combination<'_> {
         self.verify_suspects(&unsettled);
     }
 
-    /// Verifies the tasks' partial signatures with one batch check per share. A failed batch does not show which signature is invalid. So
-    /// its signatures become suspects, unless it has only one.
+    /// Verifies the untested partial signatures of the batch items whose indices are in `tasks`. Signatures from the same key share are
+    /// checked together.
+    ///
+    /// A failed check does not show which signature is invalid, so all of them are marked `Suspect` for further checks. If the check
+    /// covered only one signature, that one is marked `Bad`.
     fn verify_share_by_share(&mut self, tasks: &[usize]) {
         for group in self.group_by_share(tasks).into_values() {
             let (locations, entries) = self.reject_unusable(&group);

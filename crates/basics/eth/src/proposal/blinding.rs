@@ -7,8 +7,11 @@ use crate::containers::{mainnet, minimal};
 use crate::fork::BlockForm;
 use crate::{Address, Container, DecodeError, Fork, Preset, Root};
 
-/// A node's claims about the payload envelope that it holds (Gloas). The block does not reveal these fields, so they are compared with the
-/// envelope before it is signed. See [`Proposal::is_blinded_form_of`].
+/// Describes a self-built payload envelope (Gloas): its root, its fee recipient, and whether it has transactions. The block does not reveal
+/// these, so a node that sends a block without its envelope sends this summary too.
+///
+/// The summary is only that node's claim. It is compared with the actual envelope before the envelope is signed. See
+/// [`Proposal::is_blinded_form_of`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EnvelopeSummary {
     /// Root of the envelope.
@@ -36,7 +39,7 @@ macro_rules! sized {
 }
 
 impl Proposal {
-    /// Strips the block's payload and blobs, and flags the result as "payload held": the cluster node that blinds the block keeps them.
+    /// Returns the block without its payload and blobs, which stay with the calling node. `is_payload_held` is true for the result.
     ///
     /// Returns `None` if the block is already blinded. Also returns `None` if the payload or blobs are missing, or the blobs and proofs do
     /// not match the commitments in number. Blinding would hide such a defect from the nodes that validate the block.
@@ -92,8 +95,10 @@ impl Proposal {
         Ok(proposal)
     }
 
-    /// Restores the payload envelope that a cluster node removed when it blinded this block (Gloas). The blobs are not restored. Returns
-    /// `None` if the envelope does not belong to this block.
+    /// Reattaches the payload envelope that `blind` removed (Gloas). A full Gloas proposal stores the envelope next to the block, and a
+    /// blinded one has only the block.
+    ///
+    /// The blobs are not restored. Returns `None` if the envelope does not belong to this block.
     pub fn with_envelope(&self, payload: &OwnPayload) -> Option<Proposal> {
         const FOUR_OFFSETS: usize = 16;
         let envelope = payload.envelope().to_ssz();
@@ -123,8 +128,10 @@ impl Proposal {
         self.own_payload_root().map(|root| EnvelopeSummary { root, fee_recipient, is_empty })
     }
 
-    /// Returns true if `whole` is the full version of this block, and this block was blinded by a cluster node rather than by a builder.
-    /// From Gloas on, the two must also agree on the payload envelope's root, fee recipient and emptiness.
+    /// Returns true if `self` is the result of calling `blind`, and `whole` is the same block with its payload. Always false if a builder
+    /// holds the payload.
+    ///
+    /// From Gloas on, the two must also agree on the payload envelope's root, its fee recipient, and whether it has transactions.
     pub fn is_blinded_form_of(&self, whole: &Proposal) -> bool {
         self.is_payload_held
             && !whole.blinded()

@@ -14,11 +14,13 @@ const ANNOUNCEMENTS: usize = 16;
 pub struct KnownChain {
     /// The configuration that the node followed most recently. Its forks after `settled` may still be postponed or cancelled.
     pub spec: Spec,
-    /// The last epoch up to which the fork schedule can no longer change. It follows finality rather than the clock. An outdated beacon
-    /// node can miss a fork, and reports that fork only once it is upgraded, when the fork's epoch has already passed.
+    /// Forks up to this epoch are permanent: no beacon node can add, move or remove one.
+    ///
+    /// This epoch advances with finality, not with the clock. An outdated beacon node may report a fork only after an upgrade, when the
+    /// fork's epoch has already passed. This node must still be able to learn that fork.
     pub settled: Epoch,
-    /// The forks that this node's main (not fallback or spare) beacon nodes have scheduled, oldest first. Covers only forks that may still
-    /// change: those after the epoch `settled`.
+    /// The forks that each main beacon node has scheduled, oldest first. Beacon nodes configured as backups (fallbacks and spares) are not
+    /// included. Covers only forks after the epoch `settled`, which may still change.
     pub announcements: Vec<Announcement>,
 }
 
@@ -51,13 +53,17 @@ impl Spec {
 }
 
 impl KnownChain {
-    /// Creates a known chain with no fork announcements from beacon nodes yet.
+    /// Starts from the chain configuration `spec`, and treats its forks up to the epoch `settled` as permanent. No beacon node's fork
+    /// schedule is recorded yet.
     pub fn new(spec: Spec, settled: Epoch) -> KnownChain {
         KnownChain { spec, settled, announcements: Vec::new() }
     }
 
-    /// Records which forks each main beacon node schedules, and which it has withdrawn. `names` and `main` are in order of preference, with
-    /// `None` for a beacon node that did not respond. Returns true if anything changed.
+    /// Records which forks each main (not fallback or spare) beacon node has scheduled, and which it has since cancelled or rescheduled.
+    /// Returns true if anything changed.
+    ///
+    /// `main[i]` is the configuration reported by the beacon node `names[i]`, or `None` if it did not respond. Both slices are in order of
+    /// preference.
     pub fn record_forks(&mut self, names: &[String], main: &[Option<&Spec>]) -> bool {
         let mut received = Vec::new();
         for (name, reported) in names.iter().zip(main) {
@@ -90,10 +96,11 @@ impl KnownChain {
         self.follow_at_start(&main.iter().copied().filter(is_current).collect::<Vec<_>>(), present)
     }
 
-    /// Whether `spec` schedules a fork that has been withdrawn, that is, cancelled or rescheduled.
+    /// Whether `spec` still schedules a fork that this node's beacon nodes have since cancelled or rescheduled. `names` lists the main (not
+    /// fallback or spare) beacon nodes in order of preference.
     ///
-    /// A withdrawal counts if it comes from the first main beacon node, or from a majority of the main beacon nodes. Any other beacon node
-    /// that drops a fork on its own may just have been downgraded.
+    /// The change must come from the first of them, or from a majority. Any other beacon node that drops a fork on its own may just have
+    /// been downgraded.
     fn has_withdrawn_fork(&self, spec: &Spec, names: &[String]) -> bool {
         spec.scheduled_forks().into_iter().any(|(fork, epoch)| {
             let withdraws = |name: &String| {
@@ -117,11 +124,14 @@ impl KnownChain {
         self.spec.require_same(reported, self.settled)
     }
 
-    /// Returns the configuration to follow in the current epoch. `main` holds the configurations of the beacon nodes that are trusted to
-    /// announce forks, in order of preference, with `None` for one that did not respond. Returns `None` if `admit` rejects them all.
+    /// Chooses the chain configuration to use in the current epoch, `present`. `main` holds the configurations of the beacon nodes that are
+    /// trusted to announce forks, in order of preference, with `None` for one that did not respond.
     ///
-    /// Forks up to the current epoch stay unchanged as long as one of these beacon nodes confirms them. For future forks, the newest
-    /// schedule wins, because beacon nodes are upgraded one at a time.
+    /// Configurations that conflict with this chain's constants or finalized forks are ignored (see `admit`). Returns `None` if none is
+    /// left.
+    ///
+    /// Forks up to `present` stay as stored if any remaining configuration agrees with them. Otherwise they come from the first remaining
+    /// one. For future forks, a schedule that adds a fork wins over one that omits it, because beacon nodes are upgraded one at a time.
     pub fn follow(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let admitted = || main.iter().flatten().copied().filter(|reported| self.admit(reported).is_ok());
         let confirming = admitted().find(|reported| self.spec.require_same(reported, present).is_ok());
@@ -137,10 +147,10 @@ impl KnownChain {
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
     }
 
-    /// Returns the configuration to follow at startup, when the stored schedule may be missing a fork.
+    /// Chooses the chain configuration to use at startup, when the fork schedule stored in `self.spec` may be missing a fork.
     ///
-    /// If the first beacon node's schedule only adds a fork that this release knows, that schedule replaces the stored one before `follow`
-    /// is applied. On its own, `follow` would keep the stored schedule as long as one outdated beacon node confirms it.
+    /// `follow` keeps the stored past forks as long as any beacon node agrees with them, even an outdated one. So this method first adopts
+    /// the first beacon node's schedule, if it only adds a fork that this release knows. It then calls `follow`.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         let adds_a_fork = |reported: &&Spec| {
             self.admit(reported).is_ok()
@@ -154,10 +164,11 @@ impl KnownChain {
         }
     }
 
-    /// Makes the forks up to the `finalized` epoch permanent, by advancing `self.settled`.
+    /// Advances `self.settled` to the `finalized` epoch, but not beyond the current epoch, `present`. Beacon nodes can then no longer
+    /// change the forks up to that epoch.
     ///
-    /// Never advances to the epoch of a fork that this release does not know. A later release must still be able to learn that fork from
-    /// the beacon nodes.
+    /// Stops before the epoch of any fork that this release does not know, so that a later release can still learn that fork from the
+    /// beacon nodes.
     pub fn settle(&mut self, finalized: Epoch, present: Epoch) {
         let last_known = self.spec.newer_fork.as_ref().map(|newer| Epoch(newer.epoch.0.saturating_sub(1)));
         self.settled = self.settled.max(finalized.min(present).min(last_known.unwrap_or(present)));

@@ -46,9 +46,10 @@ impl Instance {
         self.forget_all_but_the_proof();
     }
 
-    /// Responds to a ROUND_CHANGE that arrives after the decision by sending the COMMIT quorum to its sender (algorithm 3:17).
+    /// Handles a message that arrives after the decision.
     ///
-    /// Each peer gets a limited number of responses. Other messages are ignored, unless they prove a conflicting decision.
+    /// The sender of a ROUND_CHANGE is sent the COMMIT quorum, a limited number of times (IBFT paper, algorithm 3, line 17). A valid
+    /// DECIDED message for a different value is reported as a fault. Other messages are ignored.
     pub(super) fn resend_decision(&mut self, message: &Message, out: &mut Vec<Output>) {
         let Message { kind, source, round, .. } = *message;
         if kind == Kind::RoundChange && source != self.me && self.resends.grant(source, round) {

@@ -20,10 +20,12 @@ impl Instance {
         }
     }
 
-    /// Sets the round timer when a justified PRE_PREPARE arrives from the leader (algorithm 2:1–2).
+    /// Handles a justified PRE_PREPARE from the leader (IBFT paper, algorithm 2, lines 1–2).
     ///
-    /// A proposal for the current round doubles the timer. A proposal for a later round moves this node to that round, with the normal
-    /// timer. The PREPARE waits for a verdict on the value, which is requested only once.
+    /// A proposal for the current round extends that round, to leave time for voting: its deadline moves twice as far from the timer's
+    /// start. A proposal for a later round moves this node to that round, with the normal deadline.
+    ///
+    /// This also asks the caller to validate the value, once per value. The PREPARE waits for the result.
     pub(super) fn upon_justified_pre_prepare(&mut self, out: &mut Vec<Output>) -> bool {
         let current = self.round;
         let Some(proposal) = self.proposal.as_mut().filter(|p| !p.considered && p.round >= current) else {

@@ -53,7 +53,8 @@ impl Instance {
         true
     }
 
-    /// Sends the proof of the decision to the peers that had left the decided round, or requested to skip it, before this node decided.
+    /// Sends the proof of the decision to peers that may have missed it. These are the peers that have already asked to move to a round
+    /// after `decided`, with a ROUND_CHANGE or a SKIP message.
     pub(super) fn resend_to_skippers_after(&mut self, decided: Round, out: &mut Vec<Output>) {
         for (peer, wish) in (0..=u8::MAX).map(PeerIndex).zip(self.wishes.clone()) {
             if peer != self.me && wish > decided && self.resends.grant(peer, wish) {

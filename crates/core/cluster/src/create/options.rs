@@ -22,7 +22,7 @@ pub struct Options {
     pub name: String,
     /// The number of nodes, at least 3.
     pub nodes: u8,
-    /// The number of partial signatures needed for a full signature. The default, and the minimum, is the quorum.
+    /// The number of partial signatures needed for a full signature. The default, and the minimum, is two thirds of `nodes`, rounded up.
     pub threshold: Option<u8>,
     /// The fee recipients: either one address for all validators, or one address per validator.
     pub fee_recipients: Vec<Address>,

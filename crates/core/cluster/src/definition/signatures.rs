@@ -105,8 +105,8 @@ impl Definition {
 
     /// Adds any missing signatures from another copy of the same definition, and returns which ones were added.
     ///
-    /// If both copies have a signature, one by the wallet's own key is preferred. The definition hash changes, as with
-    /// [`Definition::sign`].
+    /// An existing signature is replaced only if it does not verify against the wallet's key and the copy's does. A smart-contract wallet's
+    /// signature, for example, cannot be verified that way. The definition hash changes, as with [`Definition::sign`].
     ///
     /// # Errors
     /// [`Error::OtherDefinition`]: the copy differs in more than signatures. This definition is left unchanged.

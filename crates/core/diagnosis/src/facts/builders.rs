@@ -11,7 +11,8 @@ pub struct BuilderStatus {
     pub are_unlisted: bool,
     /// The peers that use or trust different builders than this node.
     pub differing: BTreeSet<PeerIndex>,
-    /// The nodes that have `builder-api` off. Empty if enough other nodes have it on to sign builder blocks.
+    /// The nodes that keep the cluster from signing builder blocks, because they have `builder-api` off. Empty if enough nodes have it on
+    /// to sign without them.
     pub blocking: BTreeSet<PeerIndex>,
     /// The names of the builders from which this node requests bids.
     pub configured: Vec<String>,

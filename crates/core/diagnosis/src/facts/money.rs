@@ -13,7 +13,8 @@ pub struct BookedBlock {
     pub miss: Option<Miss>,
 }
 
-/// A payment that a builder promised but failed to make. The cluster's builder list still accepts that builder's promises.
+/// A payment that a builder promised in its bid but failed to make. It is reported only while the cluster's builder list still trusts that
+/// builder's promised payments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokenTrust {
     /// The slot of the underpaid block.

@@ -12,7 +12,8 @@ pub enum Way {
     Relay(String),
 }
 
-/// Weak points in how this node reaches its peers: peers with only one indirect route, and a change of this node's public IP address.
+/// Weak points in this node's peer connections: peers that it can reach only through a single relay or other peer, and a change of its
+/// public IP address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ways {
     /// Maps a peer's position to the only relay or peer through which this node reaches it. A peer is listed once that has been the case

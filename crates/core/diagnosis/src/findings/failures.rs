@@ -17,7 +17,8 @@ use crate::validator_status::Stage;
 use crate::words::{capitalized, seconds};
 
 /// Returns a finding for each past failure, costliest first. A failure is listed until its component succeeds or the failure is dismissed.
-/// This includes components that also have an ongoing problem, which `shown` omits.
+///
+/// The list is unfiltered. For display, the function `shown` removes the failures of components that also have an ongoing problem.
 pub fn remembered(facts: &Facts) -> Vec<Finding> {
     if facts.active == 0 && facts.stages.has([Stage::Exited, Stage::Withdrawn]) && !facts.is_in_sync_committee
     {

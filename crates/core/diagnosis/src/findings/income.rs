@@ -38,10 +38,10 @@ pub fn of_loss(Loss { rule, advice }: &Loss) -> Finding {
         .because(&advice.cause)
 }
 
-/// Returns a finding if all recent attestations were missed, because the validators are then not known to be earning. An occasional miss is
-/// ignored.
+/// Returns a finding if all recent attestations were missed, because the validators are then not known to be earning.
 ///
-/// Some beacon nodes do not report rewards. Without reward data, a low success rate over enough recent attestations is reported too.
+/// Occasional misses are normally left to `poor_rewards`. But some beacon nodes do not report rewards. Without reward data, this also
+/// returns a finding if fewer than 98% of at least 100 recent attestations succeeded.
 fn recent_misses(facts: &Facts) -> Option<Finding> {
     const MANY: usize = 100;
     const HEALTHY_PERCENT: usize = 98;
@@ -116,10 +116,10 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// Returns a finding if most peers use builders but this node does not.
+/// Returns a finding if most peers use builders, but this node does not because its `builder-api` is unset.
 ///
-/// A node without a `builder-api` setting follows only the peers that have set it explicitly. Most peers may have no explicit setting
-/// either. So without this finding, a joining operator might never enable builders.
+/// Such a node enables builders automatically only if most operators have set `builder-api = true`. Peers that enabled builders
+/// automatically themselves do not count. So without this finding, a joining operator might never enable builders.
 pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     let own = &facts.nodes[facts.me];
     // The next peer to connect may switch them on, and `builders_off` has the same fix.

@@ -9,7 +9,8 @@ use crate::step::Step;
 use crate::validator_status::Stage;
 use crate::words::{Advice, listed};
 
-/// Returns the operator's pending tasks. A backup is listed before a deposit, since only the backup makes the deposit safe.
+/// Returns the operator's pending tasks. Backing up the key shares is listed before making a deposit, so that no stake depends on shares
+/// that a disk failure could destroy.
 pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
     let waiting = facts.changes.iter().filter(|change| change.waits_for_me);
     let mut tasks: Vec<Finding> = waiting.map(|change| approval(change, facts)).collect();

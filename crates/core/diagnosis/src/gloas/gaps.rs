@@ -156,8 +156,8 @@ impl Gap {
         }
     }
 
-    /// Returns true if a component may show this gap forever, even though it is ready for Gloas. The operator could never clear an alert
-    /// about such a gap.
+    /// Returns true if this failed Gloas readiness test may be a false alarm. That applies to a beacon node that rejects the empty test
+    /// request, which it may do even if it supports Gloas. The operator could never clear an alert about it.
     pub fn is_inconclusive(&self) -> bool {
         matches!(self, Gap::BeaconNodeRefusesTest(_))
     }

@@ -27,8 +27,9 @@ impl Observations {
     /// This differs from readiness in two ways:
     ///
     /// - A missing key share or signer counts even before any duty is missed.
-    /// - The startup wait for the slashing database's rollback check is ignored, once peers and the chain head have confirmed the node's
-    ///   clock. That wait then ends before the chain can activate a validator.
+    /// - After startup, the node waits before signing, in case its slashing database was rolled back. That wait is ignored here once peers
+    ///   and the chain head have confirmed the node's clock. The wait then has a known end, which comes before the chain can activate a
+    ///   validator.
     ///
     /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. Until a validator is active, the
     /// node cannot see whether that client is running and has all key shares.

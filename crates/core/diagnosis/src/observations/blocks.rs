@@ -77,8 +77,10 @@ impl Observations {
         }
     }
 
-    /// Records whether a block paid its fees. Full payment clears earlier fee failures, but only those of the block's builder and of the
-    /// node that chose the block.
+    /// Records whether the block of `slot` paid its fees in full, which `loss` being `None` indicates.
+    ///
+    /// A loss is blamed on the consensus leader that first proposed the block, or on the builder if it broke a payment promise. A full
+    /// payment clears earlier losses only for this block's leader and builder.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
         let builder =
             builder.filter(|name| self.builders.configured.contains(name)).cloned().map(Component::Builder);

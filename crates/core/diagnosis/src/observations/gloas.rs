@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::gloas::{Gap, Grade};
 
-/// One of the node's Gloas readiness tests, ordered by how costly its gaps are, costliest first. Signers and beacon nodes are identified by
-/// position.
+/// One of the node's Gloas readiness tests, ordered by the cost of failing it, costliest first. Each `usize` is an index into the node's
+/// list of remote signers or beacon nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GloasTest {
     /// Whether a remote signer supports all Gloas message types.

@@ -47,8 +47,8 @@ impl SigningCoverage {
         }
     }
 
-    /// Returns the validators that did not sign in either of the two epochs before `epoch`, although slashing protection allowed an
-    /// attestation in both.
+    /// Returns the validators for which this node's key share signed no attestation in the two epochs before `epoch`. A validator is listed
+    /// only if slashing protection allowed its attestation in both epochs, so the fault lies with this node's signer or validator client.
     pub(crate) fn unsigned(&self, epoch: Epoch) -> Vec<GroupKey> {
         let Some(earlier) = epoch.0.checked_sub(2) else { return Vec::new() };
         let lacks = |known: &Attestations| (earlier..epoch.0).all(|epoch| known.is_unsigned(Epoch(epoch)));

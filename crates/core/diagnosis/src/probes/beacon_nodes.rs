@@ -114,8 +114,8 @@ impl BeaconNodes {
         grades
     }
 
-    /// Returns the findings about block production, based only on real proposals. No test block is requested, because Teku would then lose
-    /// the real block of that slot.
+    /// Returns the findings about block production, based only on the cluster's real proposals. No test block is requested, because that
+    /// could disrupt a real proposal: it makes Teku lose the real block for the same slot.
     fn building(&self, node: Option<&RunningNode>) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut untested = Vec::new();

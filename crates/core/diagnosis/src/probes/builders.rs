@@ -27,7 +27,7 @@ pub struct Builders {
     pub unused: Vec<String>,
     /// The builders that the node requests bids from.
     pub probed: Vec<ProbedBuilder>,
-    /// True if the builders' keys cannot be verified on chain yet. That becomes possible only shortly after the Gloas fork.
+    /// True if it is too early to verify the builders' keys on chain. The chain has no builders until shortly after the Gloas fork.
     pub is_before_keys: bool,
 }
 

@@ -163,10 +163,12 @@ impl RunningNode {
         findings
     }
 
-    /// Converts the running node's own diagnosis into findings. They are failures only if the node cannot do its duties. `failing` names
-    /// the beacon nodes whose probes already show a failure.
+    /// Converts the running node's own diagnosis into findings for `phalanx check`. They are failures only if the node cannot do its
+    /// duties.
     ///
-    /// Returns nothing if the node's release is too old to report how many more node failures the cluster can tolerate.
+    /// `failing` names the beacon nodes whose probes have already failed. The node's findings about those are marked as duplicates.
+    ///
+    /// Returns nothing if the node's release is too old to report `is_working`, which determines the findings' severity.
     pub(super) fn verdict_findings(&self, failing: &[&str]) -> Vec<Finding> {
         let verdict = &self.status.verdict;
         let Some(is_working) = verdict.is_working else { return Vec::new() };

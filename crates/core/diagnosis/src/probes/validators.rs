@@ -9,10 +9,10 @@ use crate::step::Step;
 /// The results of the probes that depend on the validators' on-chain state. The default means that no probe applied.
 #[derive(Debug, Default)]
 pub struct Validators {
-    /// The number of active validators, if the node has run before and is now stopped.
+    /// The number of active validators that the stopped node is failing to sign for. Zero if the node is running, or has never run.
     pub active_while_stopped: usize,
-    /// Whether the node was restored from a backup and has not finished its doppelganger check yet. That check usually ends once the node's
-    /// peers attest.
+    /// Whether the node was restored from a backup and has not finished its doppelganger check yet. For such a node, the check also passes
+    /// once enough peers attest with key shares from the same cluster lock. So it can finish without liveness requests.
     pub is_restored: bool,
     /// Each beacon node's response to a liveness request, if a doppelganger check is pending.
     pub liveness: Vec<(String, Liveness)>,

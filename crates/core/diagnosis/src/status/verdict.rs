@@ -22,14 +22,16 @@ pub struct Verdict {
     pub title: String,
     /// The facts behind the title, one per line.
     pub facts: Vec<String>,
-    /// The help texts, most urgent first. Commands from earlier releases show these instead of the findings.
+    /// The help text of each finding, most urgent first. When the CLI of an earlier release queries this node, it shows these texts instead
+    /// of the findings.
     pub advice: Vec<String>,
     /// A one-line summary of the validators and their attestations. The CLI of the earliest releases displays this field when it queries
     /// the node.
     pub detail: String,
     /// Whether this node is ready, and has enough peers to do its duties.
     pub is_working: Option<bool>,
-    /// Whether the validators are earning, with or without this node. `None` if the node does not know, and up to release 0.7.0.
+    /// Whether the cluster's validators are earning. This can be true even if this node is not signing. `None` if the node does not know,
+    /// or runs release 0.7.0 or earlier.
     pub is_earning: Option<bool>,
     /// Whether this node can sign the next duty. `None` if the status comes from a node that runs release 0.7.0 or earlier, which does not
     /// send this field.
@@ -48,7 +50,7 @@ pub struct Verdict {
     pub gloas: crate::gloas::ForkReadiness,
     /// The Gloas fork's date and readiness, formatted for display. `None` up to release 0.7.0.
     pub gloas_text: Option<String>,
-    /// What this node is waiting for during startup. `None` up to release 0.7.0.
+    /// What this node is waiting for during startup. `None` if it is not waiting, or runs release 0.7.0 or earlier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
 }
@@ -275,7 +277,7 @@ pub enum NodeState {
     Unable,
     /// None of the node's beacon nodes is healthy.
     BeaconNodeFailing,
-    /// The node did not sign the latest attestations. This is the only sign of a Charon node that is connected but not working.
+    /// The node did not sign the latest attestations. This is the only way to detect a Charon node that is connected but not working.
     NotSigning,
     /// A state from another release that this one does not recognise.
     #[default]

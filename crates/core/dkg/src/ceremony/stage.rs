@@ -65,7 +65,8 @@ impl Stage {
 impl Plan {
     /// Returns the number that identifies `stage` in messages between nodes: its zero-based position among this ceremony's stages.
     ///
-    /// Some ceremonies skip stages, as resharing skips the deposits. For a skipped stage, this falls back to `Stage::step`.
+    /// Not every ceremony has every stage. For example, a resharing signs no deposits. For such a stage, this returns its position in a
+    /// ceremony that generates new keys (`Stage::step`).
     pub fn step(&self, stage: Stage) -> u64 {
         let position = self.stages().iter().position(|candidate| *candidate == stage);
         position.map_or(stage.step(), |index| index as u64)

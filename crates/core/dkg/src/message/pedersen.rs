@@ -1,8 +1,10 @@
 //! The messages of Pedersen's algorithm, and the hashes that their senders sign. Each message goes to all operators.
 //!
-//! A *dealer* hands out shares, and a *member* receives them. On the wire, each role has its own numbering, which starts at 0
-//! (docs/protocol/wire.md 6.5). A dealer's number is its position in the old cluster. A member's number is its share number in the new
-//! cluster, minus one. So when operators leave, one operator can have two different numbers.
+//! A *dealer* hands out shares, and a *member* receives them. When generating new keys, every operator has both roles. On the wire, each
+//! role has its own numbering, which starts at 0 (docs/protocol/wire.md 6.5).
+//!
+//! In a resharing, a dealer's number is its position in the old cluster. A member's number is its share number in the new cluster, minus
+//! one. So when operators leave, one operator can have two different numbers.
 
 use sha2::{Digest as _, Sha256};
 
@@ -53,7 +55,8 @@ pub struct Deals {
 pub struct Deal {
     /// The member that receives the share. The value is the member's new share number minus one.
     pub member: u32,
-    /// An ephemeral public key, the ciphertext and its tag.
+    /// The share, encrypted with ECIES: an ephemeral public key (48 bytes), the ciphertext (32 bytes) and the authentication tag (16
+    /// bytes).
     pub sealed: [u8; 96],
 }
 

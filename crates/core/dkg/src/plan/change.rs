@@ -63,7 +63,8 @@ pub enum Change {
     },
 }
 
-/// Which clients take part in a ceremony that modifies a cluster. With Charon nodes, the ceremony can use fewer protocol features.
+/// Whether a ceremony that modifies a cluster has only Phalanx nodes, or may include Charon nodes. With Charon nodes, it can use fewer
+/// protocol features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compatibility {
     /// Only Phalanx nodes take part. They agree on the last epoch in which the old key shares may sign, and the ceremony works on several
@@ -339,8 +340,9 @@ fn threshold_after_adding(
     }
 }
 
-/// Returns the threshold after operators are removed. The default is the safe minimum for the `remaining` operators. A `requested`
-/// threshold must be at least that minimum, and below the number of remaining operators.
+/// Returns the threshold after operators are removed. The default is the safe minimum for the `remaining` operators.
+///
+/// A `requested` threshold must be at least that minimum. It must also be below `remaining`, or every operator would have to sign.
 fn threshold_after_removing(remaining: usize, requested: Option<u8>) -> Result<u8, ChangeError> {
     let minimum = minimum_threshold(remaining);
     let Some(threshold) = requested else { return Ok(minimum as u8) };

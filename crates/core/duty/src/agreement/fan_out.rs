@@ -27,8 +27,8 @@ pub(crate) struct Request {
     pub(crate) tries: u8,
     /// When the request ended. `None` while it is in flight.
     pub(crate) ended_at: Option<Time>,
-    /// The beacon node's latest response in the current round of parallel queries. It is kept while a later request is in flight, and also
-    /// if that request fails.
+    /// The beacon node's latest response in the current fan-out. One fan-out may query a beacon node several times. The response is kept
+    /// while such a repeat request is in flight, and also if it fails.
     pub(crate) response: Option<(Value, FetchInfo)>,
 }
 

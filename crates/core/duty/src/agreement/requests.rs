@@ -10,8 +10,10 @@ const PASSES: u8 = 3;
 /// How long to wait before requesting a missing consensus value again, after every peer was asked in turn and none returned it.
 const BETWEEN_PASSES_MS: i64 = 1_000;
 
-/// A peer that requests one value this many times is reported as flooding. An honest peer sends up to `PASSES` requests before the decision
-/// and as many after it, and its requests may arrive twice after a reconnection.
+/// A peer that requests one value this many times is reported as flooding.
+///
+/// An honest peer asks each node up to `PASSES` times before the decision, and as often after it. Its requests may arrive twice after a
+/// reconnection. That makes 4 × `PASSES`, and the limit is twice that.
 const TOO_MANY: u8 = 8 * PASSES;
 
 /// Tracks one consensus instance's requests for missing values, both to and from peers. Its size is bounded by the number of values that

@@ -11,16 +11,17 @@ const MOST_DOUBLINGS: u32 = 10;
 pub(crate) struct RoundTimeout {
     /// Whether this node asks its peers to skip rounds that time out.
     ///
-    /// Once set, this stays set for the instance, even if a Charon-only peer appears. Deadlines are absolute, so after skipped rounds the
-    /// current round's deadline is far away. A peer could otherwise make the cluster wait that long, just by claiming to be Charon-only.
+    /// Skipping needs the fast protocol, but once on, it stays on for the instance even if a Charon-only peer connects. QBFT deadlines are
+    /// absolute, so after several skips the current round's deadline is far away. If skipping turned off, any peer could stall the cluster
+    /// until then by claiming to be Charon-only.
     pub(crate) is_on: bool,
     /// When this node will give up on the current round and ask its peers to skip it. The deadline is recomputed before the node acts on
     /// it, because a new round or proposal restarts the timeout.
     pub(crate) check_at: Option<Time>,
     /// The current round and its proposal, and when this node first saw that combination.
     progress: Option<((Round, Option<Hash>), Time)>,
-    /// How many times the base timeout is doubled from the start. This is carried over from earlier consensus instances of this kind of
-    /// duty.
+    /// How many doublings of the base timeout this instance starts with. This is carried over from earlier consensus instances of this kind
+    /// of duty.
     remembered: u32,
     /// The number of rounds in which the timeout has expired.
     exhausted: u32,
@@ -60,8 +61,11 @@ impl RoundTimeout {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
-    /// Records that the QBFT timer ended a round. If this node's own timeout for skipping the round was still running, it counts as
-    /// expired. Only expiries make that timeout double, so without this rule it could never grow beyond the QBFT round length.
+    /// Records that the QBFT timer ended a round before this node's skip timeout did. The skip timeout is how long the node waits before it
+    /// asks its peers to skip a round.
+    ///
+    /// If the skip timeout was running, it counts as expired. It doubles only after expiries, so it could otherwise never grow beyond the
+    /// QBFT round length.
     pub(crate) fn outlast_round(&mut self) {
         if self.check_at.take().is_some() {
             self.run_out();

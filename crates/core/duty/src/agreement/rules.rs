@@ -5,9 +5,10 @@ use qbft::{Extra, LeaderOrder, Role, Round, Time, Timer};
 use crate::window::Window;
 use crate::{Duty, DutyKind};
 
-/// The minimum length of strict validation, per leader. For at least f + 1 times this long from the start of consensus, a node rejects
-/// values that conflict with its own beacon node's view. That gives lagging beacon nodes time to catch up before such differences are
-/// tolerated.
+/// The minimum duration of strict validation is f + 1 times this, one period for each leader that it takes to include an honest one.
+///
+/// During that time, a node rejects values that conflict with its own beacon node's view. That gives lagging beacon nodes time to catch up
+/// before such differences are tolerated.
 const GRACE_PERIOD_MS: u64 = 1_000;
 
 /// The consensus configuration: who leads each round, when rounds end, and how values are sent between nodes.
@@ -58,15 +59,19 @@ impl ConsensusRules {
     }
 }
 
-/// Returns the number of rounds before validation may tolerate honest differences between beacon nodes. This is at least f + 1 rounds, one
-/// per leader. The rounds must also add up to at least f + 1 seconds, because shorter rounds do not make beacon nodes catch up faster.
+/// Returns for how many rounds a node rejects values that conflict with its own beacon node's view.
+///
+/// This is at least f + 1, so that one round has an honest leader. If rounds are shorter than `GRACE_PERIOD_MS`, more are needed to fill f
+/// + 1 such periods, because beacon nodes need that time to catch up.
 pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     let leaders = qbft::faults(config.peers) as u64 + 1;
     leaders.max((leaders * GRACE_PERIOD_MS).div_ceil(config.timer.round_ms.max(1).into()))
 }
 
-/// Returns the time until which validation tolerates no differences between beacon nodes. This is the timer's deadline for the last of the
-/// [`strict_rounds`], even if those rounds are skipped.
+/// Returns the time until which a node rejects values that conflict with its own beacon node's view, such as an attestation to an unknown
+/// head.
+///
+/// This is the QBFT deadline of the last of the [`strict_rounds`]. It does not move if nodes end those rounds early.
 pub(super) fn strict_until(config: &qbft::Config) -> Time {
     config.timer.deadline(Round::new(strict_rounds(config)).unwrap_or(Round::FIRST), false)
 }
@@ -74,8 +79,8 @@ pub(super) fn strict_until(config: &qbft::Config) -> Time {
 /// Returns how much of a round must be left, when a quorum enters it, for its leader to count as having had a chance to propose. Validation
 /// may be relaxed after f + 1 such leaders.
 ///
-/// This is slightly less than half a round. Deadlines are absolute, so when a proposal doubles its round's timer, the following rounds
-/// expire before they start. The first round with any time left has at least half a round, and its leader must be counted.
+/// This is slightly less than half a round, because an honest leader may get only half. A proposal extends its round, but does not move the
+/// deadlines of later rounds. So the next usable round can start with only half its time left, and its leader must still count.
 pub(super) fn least_turn_ms(config: &qbft::Config) -> i64 {
     i64::from(config.timer.round_ms) * 2 / 5
 }

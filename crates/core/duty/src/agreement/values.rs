@@ -46,7 +46,8 @@ struct Entry {
 #[derive(Debug, Default)]
 struct Named {
     values: usize,
-    /// The total encoded size of the consensus values charged to one peer. Their decoded copies double the memory use.
+    /// The total encoded size of the values that count against this peer's quota, `MOST_NAMED_BYTES`. A value counts against the first peer
+    /// that signed its hash. Decoded copies double the actual memory use.
     bytes: usize,
 }
 
@@ -202,7 +203,8 @@ impl ValueStore {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() > qbft::faults(self.peers))
     }
 
-    /// Whether a quorum has proposed the value or voted for it, so that later leaders may be required to propose it again.
+    /// Whether the value's supporters form a quorum. A supporter is a leader that proposed the value, or a node that voted for it. Later
+    /// leaders may then be required to propose it again.
     pub(crate) fn is_backed_by_quorum(&self, hash: &Hash) -> bool {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() >= qbft::quorum(self.peers))
     }

@@ -106,9 +106,11 @@ impl ClusterBeaconNodes {
         reached_by_more_than(qbft::faults(self.reports.len()), heads)
     }
 
-    /// Returns the latest head slot, before `present`, that so many peers have reached that every quorum includes one of them.
+    /// Returns the latest slot before `present` that the heads of more than n − quorum peers have reached. Every quorum then includes a
+    /// peer with such a head.
     ///
-    /// `present` itself is excluded. Its block may still be in transit to this node, and may follow any number of empty slots.
+    /// If a peer's head is in the slot `present`, its previous head is used. The new block may still be in transit to this node. After a
+    /// run of empty slots, counting it would make this node look far behind.
     pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex, present: Slot) -> Option<Slot> {
         let before =
             |(head, earlier)| [Some(head), earlier].into_iter().flatten().find(|slot| *slot < present);

@@ -90,8 +90,11 @@ impl Steady {
         }
     }
 
-    /// Records the condition seen in one slot. A healthy beacon node's `condition` changes only once a problem has been seen in two of the
-    /// last four slots.
+    /// Records the condition seen in one slot, and updates `condition` if the change has lasted:
+    ///
+    /// - From healthy to unhealthy: after problems in two of the last four slots.
+    /// - Back to healthy: after `probation` healthy slots in a row.
+    /// - From one problem to another: after `OTHER_PROBLEM_AFTER` slots in a row.
     pub(super) fn observe(&mut self, seen: Condition) {
         self.streak = if seen == self.seen { self.streak.saturating_add(1) } else { 1 };
         self.seen = seen;

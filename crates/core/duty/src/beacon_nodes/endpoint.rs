@@ -20,8 +20,8 @@ const REMEMBERED_HEADS: usize = 64;
 /// checkpoints.
 const GRACE_SLOTS: u64 = 2;
 
-/// The maximum age, in epochs, of a block that is used to detect a fork between beacon nodes. An older block does not show that its fork is
-/// still growing.
+/// Two beacon nodes count as being on different forks if one has a head block that the other has passed without importing. This is the
+/// maximum age of that block, in epochs. With an older head, the first beacon node may simply have stopped importing blocks.
 const FORK_EPOCHS: u64 = 2;
 
 /// Everything that this node has observed about one of its beacon nodes.
@@ -208,8 +208,8 @@ impl Endpoint {
         self.heads.iter().find(|head| head.root == block)
     }
 
-    /// Returns the competing blocks that the beacon node has announced for `slot`, except the one that its latest attestation data votes
-    /// for. Optimistic blocks are ignored. Empty unless there are at least two blocks.
+    /// If the beacon node has announced two or more verified (not optimistic) blocks for `slot`, returns those that its latest attestation
+    /// data does not vote for. Otherwise returns nothing.
     pub(super) fn rival_heads(&self, slot: Slot) -> impl Iterator<Item = Root> {
         let of_slot = move || self.heads.iter().filter(move |head| head.slot == slot && !head.is_optimistic);
         let has_several = of_slot().count() > 1;
@@ -272,8 +272,11 @@ impl Endpoint {
         self.requested.is_some_and(|(requested, _)| requested > slot)
     }
 
-    /// Whether the beacon node can be expected to return attestation data. Once a request has been pending for a slot, recent responses or
-    /// events distinguish a slow beacon node from a hung one.
+    /// Whether the beacon node can be expected to return attestation data. It cannot in two cases:
+    ///
+    /// - Its requests are failing. If they failed in only one slot and it still reports its sync status, the next request gets a chance
+    ///   first.
+    /// - It looks hung: a request has been pending for a whole slot, and no other response or event has arrived recently.
     pub(super) fn is_responsive(&self, now: Time, window: &Window) -> bool {
         let is_overdue = |since: Time| now.0.saturating_sub(since.0) >= window.slot_ns();
         // The errors of one slot do not end the wait for the next request.
@@ -285,9 +288,9 @@ impl Endpoint {
 
     /// Whether the beacon node takes part in the majority vote on the epoch's checkpoints.
     ///
-    /// A beacon node that is alive but returns errors keeps its vote for a short time. The caller can extend that time by returning true
-    /// from `insists`. This is needed because errors need not mean a fault: a client on a correct fork with few blocks reports that it is
-    /// syncing, and rejects requests.
+    /// A beacon node that is alive but returns errors keeps its vote for a short time. It keeps it for longer while `insists` returns true,
+    /// which means that it may be on a different fork from the other beacon nodes. Its errors then need not mean a fault: a client on a
+    /// correct fork with few blocks reports that it is syncing, and rejects requests.
     pub(super) fn counts(
         &self,
         epoch: Epoch,
@@ -306,11 +309,12 @@ impl Endpoint {
             || (is_recently(self.last_response_at) && insists())
     }
 
-    /// Whether this beacon node and `other` are on different forks. That is the case if this one has a recent verified block, and `other`
-    /// has passed that block's slot without importing it. Returns `in_doubt` if no events were being received from `other` at the time.
+    /// Whether this beacon node and `other` are on different forks. That is the case if this one has a recent verified head, and `other`
+    /// has passed that block's slot without importing it. If the head events from `other` do not span that slot, it may have imported the
+    /// block unnoticed, and the result is `in_doubt`.
     ///
-    /// If this beacon node sent no event for such a block, only the head slot from its sync status is known. The two then count as diverged
-    /// if `other` announced blocks before and after that slot, but none in it.
+    /// If this beacon node sent no timely event for its head, only the head's slot is known, from its sync status. The two are then on
+    /// different forks if `other` announced blocks before and after the head's slot, but none in it.
     pub(super) fn is_apart_from(
         &self,
         (id, other): (BeaconNodeId, &Endpoint),
@@ -348,8 +352,8 @@ impl Endpoint {
         self.is_unserved || misleads(self.steady.condition) || misleads(self.steady.seen)
     }
 
-    /// Whether the beacon node shows no sign of a problem. Both its debounced condition and its condition in the latest slot must be
-    /// healthy, and its attestation data must match the head that it announced.
+    /// Whether the beacon node shows no sign of a problem. It must be healthy both in the latest slot and by its longer-term state, which
+    /// changes only after several slots. Its attestation data must also match the head that it announced.
     pub(super) fn is_sound(&self) -> bool {
         [self.steady.condition, self.steady.seen] == [Condition::Healthy; 2] && !self.is_unserved
     }
@@ -365,8 +369,10 @@ impl Endpoint {
     }
 }
 
-/// Whether `since` was less than a slot and a half ago. This timeout is longer than the gap between two sync statuses, which varies around
-/// one slot. It is also short enough that the validator client is still waiting for the attestation when it expires.
+/// Whether `since`, such as the time of a beacon node's last response, is less than a slot and a half ago. False for `None`.
+///
+/// This timeout is longer than the gap between two sync statuses, which is about one slot. It is also short enough to expire while the
+/// validator client is still waiting for the attestation.
 fn is_within_timeout(since: Option<Time>, now: Time, window: &Window) -> bool {
     since.is_some_and(|since| now.0.saturating_sub(since.0) < window.slot_ns() / 2 * 3)
 }

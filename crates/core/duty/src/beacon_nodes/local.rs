@@ -35,8 +35,8 @@ pub struct Ranking {
     /// The beacon nodes that are on another fork, all of which are also in the last-resort list `reserve`. They receive submissions, but no
     /// queries about the chain.
     pub contradicted: Vec<BeaconNodeId>,
-    /// Whether to subscribe to and poll the spare beacon nodes too. Spares are rate-limited, so they are used only while too few main and
-    /// fallback beacon nodes are usable.
+    /// Whether to subscribe to and poll the spare beacon nodes too. Main and fallback beacon nodes are always polled. Spares are those
+    /// whose provider limits requests, so they are used only while too few others are healthy.
     pub needs_spares: bool,
 }
 
@@ -56,7 +56,8 @@ pub struct EndpointDetail {
 /// Why a proposed attestation target is still on the local beacon nodes' chain, even though their attestation data has a different target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OtherTarget {
-    /// The local attestation data is outdated. The local beacon nodes would return the proposed target if they were queried now.
+    /// The local attestation data is outdated. The local beacon nodes have since verified the epoch's first block, so their current target
+    /// is the one that was proposed in consensus.
     Present,
     /// The proposed target is outdated. The local beacon nodes would have returned it before they received the epoch's first block.
     Previous,
@@ -185,8 +186,10 @@ impl LocalBeaconNodes {
 
     /// Whether the heads that this beacon node announces are trusted.
     ///
-    /// A beacon node that has been unreliable or on another fork is trusted only if no other is healthy. One that the others currently
-    /// contradict is never trusted. If its fork has more blocks than theirs, trusting its heads would make them look permanently behind.
+    /// - If it is on another fork right now, they are not. That fork may have more blocks, which would make the other beacon nodes look
+    ///   permanently behind.
+    /// - If it is unreliable, or was recently on another fork, they are trusted only if no other beacon node is healthy.
+    /// - Otherwise, they are trusted.
     pub(crate) fn is_believed(&self, id: BeaconNodeId) -> bool {
         self.get(id).filter(|endpoint| endpoint.is_suspect()).is_none_or(|suspect| {
             suspect.steady.seen != Condition::OtherFork && !self.others(id).any(Endpoint::is_sound)
@@ -214,8 +217,8 @@ impl LocalBeaconNodes {
         endpoint.head().map(|head| head.slot).max(served.or(endpoint.status.map(|status| status.head_slot)))
     }
 
-    /// Returns the highest head slot in the beacon nodes' latest sync statuses. After a restart, this can be older than the last head
-    /// event.
+    /// Returns the highest head slot in the latest sync statuses of the beacon nodes that respond. This can be older than the last head
+    /// event, because a beacon node may restart from an earlier head.
     pub(crate) fn stated_head_slot(&self) -> Option<Slot> {
         let responding = self.endpoints.iter().filter(|endpoint| !endpoint.has_no_status);
         responding.filter_map(|endpoint| Some(endpoint.status?.head_slot)).max()
@@ -301,12 +304,13 @@ impl LocalBeaconNodes {
         elect(&self.checkpoint_ballots(epoch, now), self.rules.quorum)
     }
 
-    /// Checks whether a proposed target is on the local beacon nodes' chain, even though their attestation data has a different one. That
-    /// is so if their verified heads give that target now, or gave it before the epoch's first block. Returns `None` otherwise, or if the
-    /// source differs too.
+    /// Checks whether the target in `checkpoints` is on the local beacon nodes' chain, even though their attestation data has a different
+    /// one.
     ///
-    /// This is decided by the same majority vote as the checkpoints, so a beacon node that has verified an invalid block is outvoted here
-    /// too.
+    /// The target changes when the epoch's first block arrives, so two honest nodes can briefly differ. The result says which side is
+    /// outdated. Returns `None` if this does not explain the difference, or if the source differs too.
+    ///
+    /// The local beacon nodes decide this by majority, as in `confirmed`. So one that has verified an invalid block is outvoted.
     pub(crate) fn other_target(&self, checkpoints: Checkpoints, now: Time) -> Option<OtherTarget> {
         let epoch = checkpoints.target.epoch;
         if self.confirmed(epoch, now)?.source != checkpoints.source {
@@ -330,16 +334,19 @@ impl LocalBeaconNodes {
         })
     }
 
-    /// Returns whether `holds` is true for the winning majority of the local beacon nodes. The voters and voting rules are the same as for
-    /// choosing the epoch's checkpoints.
+    /// Takes a vote in which each local beacon node's ballot is the result of `holds`. Returns true if `true` wins. The voters and voting
+    /// rules are the same as for choosing the epoch's checkpoints in `confirmed`.
     fn is_elected(&self, epoch: Epoch, now: Time, holds: impl Fn(&Endpoint) -> bool) -> bool {
         let choice = |endpoint: &Endpoint| endpoint.vote(epoch).map(|_| holds(endpoint));
         let ballots: Vec<_> = self.ballots(epoch, now, choice).map(|(_, ballot)| ballot).collect();
         elect(&ballots, self.rules.quorum) == Some(true)
     }
 
-    /// Returns true if the local beacon nodes neither confirm nor block any checkpoints, because none of them is responding. Always false
-    /// if a beacon node quorum is configured, since that setting requires their agreement even while they are down.
+    /// Returns true if no local beacon node is responding, so that this node may sign without their confirmation of the source and target
+    /// checkpoints.
+    ///
+    /// Always false if `BeaconRules::quorum` is set. That setting requires a minimum number of them to confirm the checkpoints, even while
+    /// they are down.
     pub(crate) fn has_no_opinion(&self, epoch: Epoch, now: Time) -> bool {
         self.rules.quorum.is_none() && self.checkpoint_ballots(epoch, now).is_empty()
     }
@@ -411,8 +418,8 @@ impl LocalBeaconNodes {
         conditions.zip(before).filter(|((_, now), before)| now != before).map(|(change, _)| change).collect()
     }
 
-    /// Whether the beacon node has announced a suspicious second block for the current slot, which no other beacon node knows. Its
-    /// attestation data votes for a different block, so that data alone would not reveal the suspicious one.
+    /// Whether the beacon node has announced several blocks for the current slot, including one that no other beacon node knows and that
+    /// its own attestation data does not vote for. Comparing attestation data alone would not reveal such a block.
     fn has_phantom(&self, id: BeaconNodeId, endpoint: &Endpoint, now: Time) -> bool {
         let mut rivals = endpoint.rival_heads(self.window.slot_at(now));
         rivals.any(|block| !self.others(id).any(|other| other.has_had(block)))

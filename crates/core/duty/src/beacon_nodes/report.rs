@@ -5,8 +5,10 @@ use eth::{AttestationData, Checkpoint, Slot};
 use super::clients::Clients;
 use super::condition::Condition;
 
-/// The role that the operator has configured for a beacon node, in order of priority. A beacon node votes on checkpoints only while none
-/// with a higher-priority role is responding.
+/// The role that the operator has configured for a beacon node, in order of priority.
+///
+/// This node compares the source and target checkpoints from its beacon nodes, and accepts those of the majority. A beacon node counts
+/// towards that majority only while none with a higher-priority role is responding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// A primary beacon node. The main beacon nodes vote on which source and target checkpoints this node accepts.
@@ -34,7 +36,8 @@ pub struct BeaconRules {
     /// The role of each beacon node, indexed by [`BeaconNodeId`](crate::BeaconNodeId). If empty, the engine accepts every response as is
     /// and monitors no beacon node. That mode is needed to replay recordings of the engine's inputs that list no beacon nodes.
     pub roles: Vec<Role>,
-    /// The minimum number of beacon nodes that must agree on the checkpoints, even while others are down.
+    /// How many beacon nodes must agree on the source and target checkpoints before this node accepts them. The number does not drop while
+    /// beacon nodes are down. If `None`, the majority of those that respond is enough.
     pub quorum: Option<u8>,
     /// Enables the two-client rule: two different consensus clients and two different execution clients, on this node or its peers, must
     /// agree on the checkpoints.

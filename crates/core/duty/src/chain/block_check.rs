@@ -54,11 +54,11 @@ enum Stage {
     Canonical(BlockHeader),
     /// The stage that requests this header's parent, to walk back from the block being checked towards its target checkpoint.
     Parent(BlockHeader),
-    /// The stage that requests the beacon node's head. It is used when the block being checked is the parent of a leader's proposal. A
-    /// later head means that the proposal skips blocks.
+    /// The stage that requests the beacon node's head, when checking the parent of a proposed block. If the head's slot lies between the
+    /// parent's slot and the proposal's, the proposal would orphan at least one block.
     Head,
-    /// The stage that requests the parent of the beacon node's head, to find out whether the proposal skips more than one block. It is
-    /// reached if the head is later than the proposal's parent.
+    /// The stage that requests the parent of the beacon node's head, after `Head` found that the proposal would orphan the head. It shows
+    /// whether the proposal would orphan one block or several. Validation needs no more exact count.
     BeforeHead(Root),
 }
 
@@ -119,8 +119,10 @@ impl BlockCheck {
         }
     }
 
-    /// Takes one step in the search for the checked block's target checkpoint. `ancestor` is the checked block or one of its ancestors. The
-    /// search ends at the start of the epoch, or at a block on the beacon node's own chain.
+    /// Takes one step back from the checked block towards its target checkpoint. `ancestor` is the checked block or one of its ancestors.
+    ///
+    /// If `ancestor` is at or before the epoch's first slot, it is the checkpoint. Otherwise the next request tests whether it is on the
+    /// beacon node's canonical chain. If so, the block has the same target as the beacon node's head, and the search ends.
     fn seek_checkpoint(self, ancestor: BlockHeader) -> Progress {
         if ancestor.slot > self.first_slot {
             self.continue_with(Stage::Canonical(ancestor))

@@ -255,11 +255,12 @@ impl Engine {
         })
     }
 
-    /// Returns the source and target checkpoints that this node may propose and vote for in the slot's epoch. `None` unless they have won
-    /// the vote among the local beacon nodes.
+    /// Returns the source and target checkpoints that this node may propose and vote for in the slot's epoch. Each of this node's beacon
+    /// nodes reports its checkpoints, and the majority wins. Returns `None` while there is no winner, or if fewer beacon nodes agree than
+    /// the configured quorum.
     ///
-    /// If `two_clients` is set, two different consensus clients and two different execution clients in the cluster must also have reported
-    /// them.
+    /// With the setting `beacon_nodes.two_clients`, two different consensus clients and two different execution clients in the cluster must
+    /// also have reported the checkpoints.
     pub(super) fn confirmed_checkpoints(&mut self, slot: Slot) -> Option<Checkpoints> {
         let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(slot), self.now)?;
         if self.config.beacon_nodes.two_clients {

@@ -1,5 +1,8 @@
-//! Republishes a blinded block that does not appear on chain. A beacon node that has lost its peers still accepts a block, so only the
-//! other nodes can detect the failure. They request the full block, and one of them publishes it (docs/protocol/fast-protocol.md, rule 2).
+//! Lets a peer publish a block when the node that built it has failed to (docs/protocol/fast-protocol.md, rule 2).
+//!
+//! The cluster signs a blinded block, and only the node that built it has the payload. That node cannot detect a failed publication,
+//! because a beacon node that has lost its peers still accepts blocks. So if the block does not appear on chain, the other nodes request
+//! the full block, and one of them publishes it.
 
 use std::sync::Arc;
 
@@ -15,8 +18,11 @@ use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To};
 /// the full block from its peers in order to publish it.
 const SPREADING_PART: i64 = 12;
 
-/// The earliest point in a slot at which this node requests the full block from its peers, as a fraction of the slot (1/n). There is still
-/// time to publish the block then. An earlier request would more often race with another node that is still publishing it.
+/// If a signed blinded block does not appear on chain, this node requests the full block from its peers in order to publish it. This is the
+/// earliest point in the slot for that request, as a fraction of the slot (1/n).
+///
+/// There is still time to publish the block then. An earlier request would more often race with the node that built the block and is still
+/// publishing it.
 const EARLIEST_PART: i64 = 6;
 
 impl Engine {
@@ -44,8 +50,11 @@ impl Engine {
         }
     }
 
-    /// Handles a peer's request for the full block that this node built. Once f + 1 peers have requested the block, sends it to the last of
-    /// them only. Fewer requests do not show that publication failed: the requesters may be Byzantine, or have faulty beacon nodes.
+    /// Handles a peer's request for the full block that this node built. Peers request it when they do not see it on chain.
+    ///
+    /// The block is sent only once, to the (f + 1)-th peer that requests it. That peer then publishes it. Earlier and later requesters get
+    /// no response. Fewer than f + 1 requests do not show that publication failed: the requesters may be Byzantine, or have faulty beacon
+    /// nodes.
     pub(super) fn handle_block_request(
         &mut self,
         from: PeerIndex,

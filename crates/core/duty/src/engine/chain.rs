@@ -17,8 +17,11 @@ use crate::{
 /// How long the priority exchange waits for late peers, as in Charon. Capped at half a slot on chains with short slots.
 const PRIORITIES_TIMEOUT_NS: i64 = 6_000_000_000;
 
-/// How far ahead of its peers' clocks a node with a fast clock may request a block. Lodestar and Nimbus reject a request that comes half a
-/// second before the slot, and Teku then rejects all later requests for that slot too.
+/// How long before the start of the slot, by the peers' clocks, this node may request a block from its beacon node. If the local clock is
+/// further ahead than this, the request is delayed.
+///
+/// Lodestar and Nimbus reject a request that comes half a second before the slot. After such an early request, Teku also rejects all later
+/// requests for that slot.
 const EARLY_REQUEST_NS: i64 = 250_000_000;
 
 impl Engine {
@@ -95,8 +98,10 @@ impl Engine {
         }
     }
 
-    /// Starts waiting for the slot's block, by requesting payload attestation data from the beacon node. If the slot stays empty, no
-    /// payload attestation is needed, so no consensus runs and no duty is missed.
+    /// Starts a payload attestation duty by requesting its data from the beacon node. The request is repeated while the slot's block may
+    /// still arrive. If the slot stays empty, no payload attestation is needed, so no consensus runs and no duty is missed.
+    ///
+    /// If the duty already has a consensus instance, this node joins it at once.
     fn await_block(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.duties.agreement(&duty).is_some() {
             return self.begin_agreement(duty, out);

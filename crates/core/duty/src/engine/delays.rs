@@ -12,8 +12,10 @@ use crate::{Assignment, Duty, DutyKind, PartialSet};
 const SIGNING_PART: i64 = 12;
 
 impl Engine {
-    /// Records when this node requested the slashing ledger's permit to sign the duty. If the duty's slot is already over, the validator
-    /// client has given up waiting. In that case, also records why the node held back the request until then.
+    /// Records the time at which this node asks the slashing ledger for permission to sign the duty.
+    ///
+    /// The validator client gets no data to sign until the ledger agrees, and it stops waiting at the end of the duty's slot. So if that
+    /// slot is already over, this also records why the node did not ask sooner, to explain the miss.
     pub(super) fn note_permit_requested(&mut self, duty: Duty) {
         let state = self.duties.state(duty);
         if self.window.slot_at(self.now) > duty.slot {
@@ -72,11 +74,11 @@ impl Engine {
         }
     }
 
-    /// Whether the local beacon node was too slow to build the block: it took at least half of the time between the duty's due time and its
-    /// deadline.
+    /// Whether to blame a missed proposal on the local beacon node building the block too slowly. True if building took at least half of
+    /// the time from the start of the slot to the duty's expiry.
     ///
-    /// If too few peers are connected for a quorum, a faster beacon node would not have helped. The block then counts as late only if it
-    /// also came after the deadline.
+    /// If too few peers are connected for a quorum, the missing peers normally explain the miss. The block must then also have arrived
+    /// after the duty expired, when even a quorum could not have used it.
     fn is_block_late(&self, duty: Duty, times: Times) -> bool {
         let Some(fetched) = times.fetched else { return false };
         let due = self.window.due(duty);

@@ -28,10 +28,11 @@ const LONG_RETRY_DELAY_MS: i64 = 1_000;
 /// How long to wait for a beacon node that has a newer head than the best response so far.
 const NEWER_HEAD_MS: i64 = 500;
 
-/// The longest wait for a slow beacon node. It applies while no beacon node has responded, or only one that is behind.
+/// The longest wait for a slow beacon node while there is no good response yet. What happens after the wait depends on the responses:
 ///
-/// If none has responded by then, a block is requested from the lower-ranked (reserve) beacon nodes too. For an attestation, this node
-/// tells its peers not to wait for its attestation data.
+/// - If only a beacon node that is behind has responded, its response is used.
+/// - If none has returned a block, the lower-ranked (reserve) beacon nodes are queried too.
+/// - If none has returned attestation data, this node tells its peers not to wait for it.
 const LAST_RESORT_MS: i64 = 2_000;
 
 /// How long into the slot to wait for the remaining beacon nodes' blocks, once one beacon node has returned a block. The consensus leader

@@ -1,7 +1,8 @@
 //! Infers a consensus decision from peers' partial signatures (docs/decisions/0015-signatures-show-a-decision.md).
 //!
-//! A Charon node leaves an instance once it has decided: it drops its unsent votes, and no longer responds to ROUND_CHANGE. If another node
-//! then fails, this node would never get enough COMMITs, and the cluster would be missing its signature.
+//! A Charon node leaves a consensus instance as soon as it has decided. It drops its unsent votes and no longer responds to ROUND_CHANGE,
+//! so this node may never get its COMMIT. If a second peer fails, the remaining COMMITs may be too few for a quorum. This node would then
+//! never decide, and so never contribute its partial signature.
 
 use qbft::Hash;
 

@@ -112,8 +112,10 @@ impl Engine {
     /// Returns why this node must not sign a decided attestation yet. Either the local beacon nodes contradict the source checkpoint, or
     /// they have not confirmed it. In the second case, this function polls their checkpoints.
     ///
-    /// A consensus quorum can decide on a source that this node never checked. The source is checked here only if the signing threshold is
-    /// larger than the quorum. Otherwise that quorum could complete the signature without this node, so refusing would not help.
+    /// The check is needed because a quorum of other nodes can decide on a source without this node's vote.
+    ///
+    /// Always returns `None` if the signing threshold is no larger than the consensus quorum. The nodes that decided can then complete the
+    /// signature on their own, so refusing would not stop the attestation.
     fn reason_to_doubt_source(&mut self, duty: Duty, out: &mut Vec<Output>) -> Option<Reason> {
         let source = self.decision(duty)?.attestation_data()?.source;
         let epoch = self.window.spec().epoch_of(duty.slot);

@@ -162,10 +162,11 @@ impl Engine {
         self.combine_partials(duty, out);
     }
 
-    /// Returns the peers that can handle more than one signature per validator, as needed for a validator in several sync subcommittees.
+    /// Returns the recipients of every set of partial signatures after the first. A set holds one signature per validator, so a validator
+    /// in several sync subcommittees needs several sets.
     ///
-    /// Older Charon versions are left out, and get only the first subcommittee's signature. They keep whichever signature arrives first for
-    /// a validator, and messages can be reordered.
+    /// Older Charon versions get only the first set, which has each validator's highest subcommittee. They keep just one signature per
+    /// validator: the first to arrive. Messages can be reordered, so sending them more sets could make them keep the wrong one.
     fn readers_of_further_sets(&self) -> Vec<To> {
         if self.plural_readers.values().all(|reads| *reads) {
             return vec![To::All];
@@ -179,7 +180,8 @@ impl Engine {
         self.plural_readers.get(&peer).is_none_or(|reads| *reads)
     }
 
-    /// Sends this node's partial signatures again to a peer that has connected, since the peer may have missed the broadcasts.
+    /// Resends this node's partial signatures to a peer that has just connected and may have missed the broadcasts. Covers the duties from
+    /// slot number `since` onwards, and all exits.
     pub(super) fn send_own_partials_again(&mut self, since: u64, peer: PeerIndex, out: &mut Vec<Output>) {
         let share = self.my_share();
         let is_of_use = |duty: &Duty| duty.slot.0 >= since || duty.kind == DutyKind::Exit;

@@ -10,14 +10,15 @@ use crate::agreement::{Agreement, ValueStatus};
 use crate::presence::SLOW_ROUND_NS;
 use crate::{Duty, DutyKind, EngineEvent, Output, SkipCause};
 
-/// How long into the slot a leader may take to propose its block, even if this node's own block is ready sooner.
+/// The time from the start of the slot that a leader is given to propose its block. This node's round timeout never expires before then,
+/// even if its own block is ready sooner.
 const BUILD_BUDGET_MS: i64 = 500;
 
-/// How long into the slot a leader may take to propose its block, if the cluster accepts builder blocks. Beacon nodes wait up to a second
-/// for bids, so this is longer than `BUILD_BUDGET_MS`.
+/// Replaces `BUILD_BUDGET_MS`, the time that a leader is given to propose its block, if the cluster accepts builder blocks. It is longer
+/// because beacon nodes wait up to a second for bids.
 ///
-/// The leader gets the whole first round of the QBFT timer. If it could be skipped earlier, the next leader could take over and keep the
-/// block's fees.
+/// The value covers the whole first round of the QBFT timer. If the round could be skipped earlier, a dishonest next leader could take
+/// over, and divert the block's fees through its own builder.
 const BUILD_BUDGET_WITH_BUILDERS_MS: i64 = 1_500;
 
 /// The minimum round timeout once a block has arrived and has not been rejected. If a Byzantine peer withholds its vote, the quorum needs
@@ -162,7 +163,8 @@ impl Engine {
         }
     }
 
-    /// Records how many timeout doublings the deciding round needed, as the starting point for the next instance of this duty kind.
+    /// Stores the round timeout with which the next consensus instance of this duty kind starts. The timeout is stored as a number of
+    /// doublings of the base timeout, and depends on how long the round `decided` took.
     pub(super) fn remember_round_timeout(&mut self, duty: Duty, decided: Round) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         let since = agreement.round_timeout.waiting_since(decided);

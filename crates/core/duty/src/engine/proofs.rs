@@ -78,7 +78,8 @@ impl Engine {
     }
 }
 
-/// The complete selection proof in an aggregate or a contribution.
+/// Extracts the selection proof from an aggregate or a sync contribution. Returns the message that the proof signs, and the proof itself,
+/// which is a combined signature rather than a partial one. Returns `None` for other messages.
 fn selection_in(signed: &Signed) -> Option<(Signed, SignatureBytes)> {
     match signed {
         Signed::Aggregate(message) => {

@@ -1,4 +1,6 @@
-//! Drives the rollback check: exchanges watermark queries and replies with peers, and applies the results to the ledger.
+//! Drives the *rollback check*, which detects a slashing ledger that was replaced by an old copy. The node asks its peers for its
+//! *watermarks*: the highest epochs and slot that they have seen it sign. It then makes the ledger refuse to sign at or below them. This
+//! module also responds to the peers' own queries.
 
 use eth::Slot;
 use qbft::{PeerIndex, Time};
@@ -30,11 +32,14 @@ pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackChec
     RollbackCheck::new(id, Trust::new(size, now, reason), config.peers, window)
 }
 
-/// Returns the time until which a newly started node only observes. It does not vote in instances that start before then.
+/// Returns the time until which a newly started node only observes consensus. It does not vote on duties whose consensus starts before
+/// then.
 ///
-/// This matters in clusters that tolerate no Byzantine node. In a cluster of three, two quorums share only one node. If that node is
-/// started twice by mistake, each copy can join a different quorum, which breaks consensus. So a starting node waits until its peers would
-/// have reported another copy: two slots after its first connection to a peer.
+/// A single node, or a cluster that tolerates a Byzantine node, needs no wait, so the result is `began`.
+///
+/// In a cluster of two or three, a node that is started twice by mistake can break consensus. For example, with three nodes two quorums
+/// share only one node, and each copy could join a different quorum. So a starting node waits until its peers would have reported another
+/// copy: two slots after its first connection to a peer.
 pub(super) fn observes_until(
     peers: usize,
     began: Time,
@@ -236,8 +241,8 @@ impl Engine {
         }
     }
 
-    /// Performs the rollback check's periodic cleanup. Forgets the peers' past runs, which are tracked to detect a node that runs twice.
-    /// Also persists the highest epochs and slots that each peer has signed.
+    /// Performs the rollback check's periodic cleanup. The check tracks each peer's processes to detect a peer that runs twice, and this
+    /// forgets those that have ended. Also persists the highest epochs and slots that each peer has signed.
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
         self.rollback.duplicates.sweep(self.now);
@@ -256,7 +261,8 @@ impl Engine {
     }
 }
 
-/// Returns the message's watermark, or `None` if it is not slashable.
+/// Returns an attestation's source and target epochs, or a block's slot, as a `Watermark`. Returns `None` for messages that are not
+/// slashable.
 pub(super) fn watermark_of(signed: &Signed) -> Option<Watermark> {
     slashable(signed).map(Watermark::of)
 }

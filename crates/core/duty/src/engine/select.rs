@@ -98,8 +98,10 @@ impl Engine {
         self.hold_selections(request, selection_request, out);
     }
 
-    /// Defers the response to the validator client until the requested selection proofs have been combined. Proofs for which no partial
-    /// signature has arrived are not waited for.
+    /// Defers the response to the validator client until the requested selection proofs have been combined, or the request times out.
+    ///
+    /// Does not wait for a proof that has no stored partial signature. That happens if the client's own partial signature was rejected and
+    /// no peer has sent one. The response leaves out any proof that is still missing.
     fn hold_selections(
         &mut self,
         request: RequestId,

@@ -11,8 +11,10 @@ use crate::{
     ClientQuery, ClientResponse, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To,
 };
 
-/// The margin for early requests for the head to sign in sync committee messages, as a fraction of a slot (1/n). A validator client's
-/// request within this margin before the due time is a regular one. A client asks sooner than that only if the slot's block has arrived.
+/// How long before sync committee messages are due this node starts to coordinate their head with its peers, as a fraction of a slot (1/n).
+///
+/// A validator client's request for the head within this margin is treated as if the messages were already due. A client asks sooner than
+/// that only if the slot's block has arrived.
 const EARLY_PART: i64 = 24;
 
 /// How long after sync committee messages are due this node may keep waiting for a better head to sign, as a fraction of a slot (1/n).
@@ -142,10 +144,11 @@ impl Engine {
         }
     }
 
-    /// Returns the slot's block, if enough peers have it and the local beacon nodes do not. It can then be announced to the validator
-    /// client as the new head.
+    /// Returns a head event for the slot's block, if the peers have that block and the local beacon nodes do not. The event can then be
+    /// sent to the validator client. More than f peers must report the block, and so many that the other nodes cannot reach the signing
+    /// threshold on an older head.
     ///
-    /// Returns `None` once the client has started on its sync committee messages, by requesting or signing a head.
+    /// Returns `None` if the client has already requested or signed a head for this slot's sync committee messages.
     fn peers_head(&self, duty: Duty) -> Option<Head> {
         let heads = &self.duties.get(&duty)?.sync_heads;
         // With fewer peers than this, the older head can still reach the threshold.

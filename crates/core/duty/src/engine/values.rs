@@ -78,10 +78,11 @@ impl Engine {
         }
     }
 
-    /// Reports the peers that voted for a value other than `decided`, but did not deliver that value on request.
+    /// Reports the peers that voted for a value other than `decided`, were asked for that value, and did not send it in time. Peers that
+    /// were never asked are not reported.
     ///
-    /// Called on a decision, which cancels those requests. When rounds are skipped, the decision often comes before every peer has been
-    /// asked, so the failure would otherwise go unreported.
+    /// Such peers are normally reported only once every peer has been asked in turn. A decision cancels the requests, and often comes
+    /// before that point when rounds are skipped. So this is called on a decision.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
         for (value, requested) in requests.overdue() {

@@ -45,7 +45,8 @@ impl Steps for Attester {
         validation::attester(set, &view)
     }
 
-    /// Returns the decided attestation data, which is the same for all validators, if the ledger permits any of them to sign it.
+    /// Returns the decided attestation data, which is the same for all validators. Fails unless the slashing ledger permits at least one
+    /// validator to sign it.
     fn response(
         &self,
         decision: &Content,

@@ -24,8 +24,11 @@ impl Steps for Exit {
         !is_other && view.spec().first_slot(exit.epoch) == slot
     }
 
-    /// Returns the validators for which `share` has reached its quota of `MAX_EXITS` stored partial exit signatures. Signatures for `slot`
-    /// itself do not count. The quota is needed because exits never expire.
+    /// Returns the validators for which `share` has reached its quota of `MAX_EXITS` stored partial exit signatures. The quota is needed
+    /// because exits never expire.
+    ///
+    /// `slot` identifies the exit being signed: it is the first slot of the exit's epoch. Signatures of that same exit do not count, so
+    /// resending one never exceeds the quota.
     fn used_up(&self, view: View<'_>, slot: Slot, share: ShareIndex) -> BTreeSet<GroupKey> {
         let others = view.duties.iter().filter(|(duty, _)| duty.kind == DutyKind::Exit && duty.slot != slot);
         let mut counts: BTreeMap<GroupKey, usize> = BTreeMap::new();

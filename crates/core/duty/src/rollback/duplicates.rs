@@ -12,7 +12,8 @@ use qbft::{PeerIndex, Time};
 
 use super::{InstanceId, WatermarkQuery};
 
-/// The maximum number of processes to track per peer. Beyond that, the process that has been silent the longest is evicted.
+/// The maximum number of processes to track per peer. A peer normally runs one, but more are seen if it restarts or is started twice by
+/// mistake. Beyond this limit, the process that has been silent the longest is evicted.
 const MAX_PROCESSES: usize = 4;
 
 /// Tracks the running processes of each peer, to detect a peer that is running twice.

@@ -37,8 +37,10 @@ impl Links {
         self.links.insert(peer, Link { since, last_query: now });
     }
 
-    /// Restores the links saved before a short restart, as if contact had never been interrupted. `linked_since` holds the start time of
-    /// each peer's link.
+    /// Restores the saved start time of each peer's *link*: the period in which its messages have arrived without a gap. The links continue
+    /// as if this node had never restarted.
+    ///
+    /// Call this only if the node was down for at most a slot, so that the peers resend everything that it missed.
     pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
         for (peer, since) in linked_since {
             self.links.insert(peer, Link { since, last_query: now });

@@ -10,11 +10,16 @@
 //! floor requires claims from f + 1 peers. At least one of those peers is honest.
 //!
 //! Raising the floor for the source epoch always requires f + 1 peers. The ledger refuses attestations with a lower source, so a false
-//! floor would block attestations until the chain finalizes that epoch.
+//! floor would block attestations until the chain justifies that epoch.
 //!
-//! A signature can also be *lost*: missing from both the ledger and the claims. Nothing signed since this process started can be lost. Nor
-//! can anything signed since an honest peer began to receive all of this node's messages. [`PreviousSignatures`] converts the earlier of
-//! these two times to an epoch and a slot. The node signs only for later epochs and slots.
+//! A signature is *lost* if it is missing from both the ledger and the claims. That happens if the ledger is an old copy and the peers that
+//! replied were offline when the signature was sent. A signature cannot be lost if it was made after either of these times:
+//!
+//! - The start of this process. The ledger has all later signatures.
+//! - The time since which an honest peer has received all of this node's messages. That peer's claim covers all later signatures.
+//!
+//! So any lost signature is older than both times. [`PreviousSignatures`] converts the earlier time to an epoch and a slot. The node signs
+//! only for later epochs and slots.
 
 mod claims;
 mod clearance;
@@ -74,10 +79,12 @@ pub(crate) struct Trust {
     earlier_processes_ended_by: Option<Time>,
     /// The peers that do not support the protocol of the rollback check.
     unsupported: BTreeSet<PeerIndex>,
-    /// Whether a peer claims that this node signed a source epoch that neither the ledger nor f + 1 peers confirm.
+    /// Whether a peer claims to have seen an attestation from this node with a higher source epoch than the ledger has, and fewer than f +
+    /// 1 peers confirm it.
     ///
     /// The ledger does not store that epoch, because the peer may be lying. But if the peer is right, the ledger lacks an attestation. So
-    /// while this flag is set, the ledger cannot pass the rollback check on the peers' replies alone.
+    /// while this flag is set, the peers' replies are not enough to trust the ledger. The node instead waits until two epochs after its
+    /// previous process ended.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
     lost_bound: Option<PreviousSignatures>,
@@ -151,8 +158,10 @@ impl Trust {
         self.unsupported.contains(&peer)
     }
 
-    /// Stores the time at which the peer began to record this node's signatures for the rollback check. Pass `None` if the peer's clock
-    /// disagrees with the local clock.
+    /// Stores the time since which the peer has been recording this node's signatures, by the peer's clock.
+    ///
+    /// Pass `None` if that clock disagrees with the local clock, which makes the time meaningless. The peer's reply then does not count as
+    /// evidence that the slashing ledger is complete.
     pub(crate) fn set_recording_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -164,8 +173,10 @@ impl Trust {
         }
     }
 
-    /// Stores when the peer's uninterrupted contact with this node began. The peer has missed none of this node's messages since then. Pass
-    /// `None` for a peer on an older release, which does not report this time.
+    /// Stores the time since which the peer has received all of this node's messages without a gap, by the peer's clock.
+    ///
+    /// Pass `None` for a peer on an older release, whose replies lack this timestamp. Such a peer is assumed to have missed nothing since
+    /// it began recording signatures.
     pub(crate) fn set_linked_since(&mut self, peer: PeerIndex, since: Option<Time>) {
         match since {
             Some(since) => {
@@ -190,8 +201,9 @@ impl Trust {
 
     /// Notes that another process of this node may have been signing until now.
     ///
-    /// One peer's report of this node's signatures can raise the slashing ledger's lower bounds only as far as an earlier process could
-    /// have signed. That limit is then recomputed, so that it covers the other process's signatures too.
+    /// A peer may lie about what it saw this node sign. So a single peer's report is capped at the highest epoch and slot that this node's
+    /// other processes could have signed. This method clears the cap. The next call to `take_floors` recomputes it from the current time,
+    /// so that it covers the other process's signatures too.
     pub(crate) fn note_other_process(&mut self) {
         // The next `take_floors` replaces `None` with the current time.
         self.earlier_processes_ended_by = None;
@@ -307,7 +319,8 @@ impl Trust {
 
     /// Forbids signing for the slots and epochs up to `lost_until`, because the ledger may lack signatures made before that time.
     ///
-    /// Returns true once two epochs have passed since `lost_until`. The duties of any lost signatures have then expired.
+    /// Returns true if the caller may now trust the ledger. That is normally two epochs after `lost_until`, when the duties of any lost
+    /// signatures have expired. While the restriction is still needed and the clock is unconfirmed, forbids all signing and returns false.
     fn wait_out_lost_signatures(
         &mut self,
         lost_until: Time,
@@ -340,8 +353,9 @@ impl Trust {
         is_wait_over
     }
 
-    /// Returns the time since which none of this node's signatures can have been lost, or `None` if that time is not known yet. Every later
-    /// signature is in the ledger, or is covered by what the peers report having seen.
+    /// Returns a time after which every signature of this node is accounted for, or `None` if no such time is known yet. Each later
+    /// signature is either in the ledger, or at or below the highest epochs and slot that the peers have reported. Earlier signatures may
+    /// be missing from both.
     fn all_signatures_known_since(
         &self,
         clock_confirmed_at: Option<Time>,
@@ -366,8 +380,8 @@ impl Trust {
         }
     }
 
-    /// Returns the time since which the peers' claims cover everything that this node has signed. A claim holds the highest epochs and slot
-    /// that a peer has seen this node sign.
+    /// Returns a time such that everything this node signed after it is at or below the peers' claims. A *claim* holds the highest epochs
+    /// and slot that a peer has seen this node sign. The peers may have missed earlier signatures.
     ///
     /// Returns `None` while too few peers have replied, or during the short grace period for the remaining peers.
     fn claims_complete_since(&self, now: Time, window: &Window) -> Option<Time> {
@@ -405,11 +419,12 @@ impl Trust {
         times.into_iter().max()
     }
 
-    /// Returns the latest time at which this node's previous process may still have been signing, or `None` if that cannot be bounded yet.
+    /// Returns the time by which this node's previous process must have stopped signing. This is the estimate from `assumed_process_end`,
+    /// corrected for a slow local clock. Returns `None` while there is no estimate.
     ///
-    /// The estimate comes from `assumed_process_end`, and is normally the start of the rollback check. The local clock may have been behind
-    /// then, so the result is no earlier than one slot before `clock_confirmed_at`. That adjustment ends two epochs after the estimate,
-    /// when the previous process's duties have expired.
+    /// The clock may have been behind until the peers confirmed it, which would make the estimate too early. So the result is raised to at
+    /// least one slot before `clock_confirmed_at`. Once the estimate is two epochs old, it is returned uncorrected, because the previous
+    /// process's duties have expired.
     fn previous_process_end(&self, clock_confirmed_at: Time, now: Time, window: &Window) -> Option<Time> {
         let assumed_end = self.assumed_process_end(now, window)?;
         // After two epochs, the previous process's duties have expired. It then no longer matters whether the clock was behind at startup.
@@ -425,8 +440,9 @@ impl Trust {
 
     /// Returns the time by which this node's previous process is assumed to have ended. Normally this is when the rollback check began.
     ///
-    /// The exception is a cluster that tolerates no faulty node, if too few peers have replied. The previous process is then assumed to
-    /// have run for one more epoch. In that case, returns `None` during the check's first two epochs.
+    /// A previous process that is still running counts as a faulty node. So a cluster that tolerates no faulty node needs enough peer
+    /// replies to rule that out. Without them, the process is assumed to have ended one epoch after the check began. As a further margin,
+    /// this method returns `None` until two epochs after the check began.
     fn assumed_process_end(&self, now: Time, window: &Window) -> Option<Time> {
         let tolerates_faulty_node = self.size.faults > 0;
         let have_enough_peers_replied = self.peers_vouched_since.is_some();
@@ -451,11 +467,13 @@ impl Trust {
         after(self.began, grace_ns)
     }
 
-    /// If a write is due, returns each validator's new floor: the limit at or below which the ledger must refuse to sign. The write then
-    /// counts as in progress. The caller must write the floors, and pass the outcome to [`Trust::finish_raising`].
+    /// Returns each validator's new *floor*: the limit at or below which the ledger must refuse to sign. Returns `None` unless a write is
+    /// due, because a floor may have risen or a failed write must be retried. The write then counts as in progress. The caller must write
+    /// the floors, and pass the outcome to [`Trust::finish_raising`].
     ///
-    /// Call this only while the peers' clocks agree with the local clock, because the first call stores `now`. A single peer's claim can
-    /// raise the floors only to what could have been signed by that time.
+    /// Call this only while the peers' clocks agree with the local clock. The first call stores `now` as the time by which this node's
+    /// earlier processes had ended. A single peer's report of this node's signatures is capped at what could have been signed by then, so a
+    /// wrong clock would give a wrong cap.
     pub(crate) fn take_floors(
         &mut self,
         validators: impl Iterator<Item = GroupKey>,

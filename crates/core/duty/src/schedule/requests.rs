@@ -44,8 +44,9 @@ impl Schedule {
         wanted
     }
 
-    /// Records that a validator client has signed a message for a block proposal in `slot`. This shows that the beacon node has already
-    /// computed the epoch's proposers. If this schedule still lacks them, they are requested without delay.
+    /// Records that a validator client has signed a builder request authorization for a proposal in `slot`. The client learns of its
+    /// proposals from the beacon node, so the beacon node has already computed that epoch's proposers. If this schedule still lacks them,
+    /// they are requested without delay.
     pub(crate) fn note_clients_proposal(&mut self, window: &Window, slot: Slot) {
         if !self.knows(window, Duty::new(slot, DutyKind::Proposer)) {
             self.demanded = Some(window.spec().epoch_of(slot));
@@ -106,8 +107,12 @@ impl Schedule {
         self.is_stale(window, window.spec().epoch_of(slot), window.slot_at(now))
     }
 
-    /// Whether the current epoch's duties are missing, outdated by a reorg, or were fetched before the epoch started. Also true if there
-    /// has been no recent head event that could reveal a reorg.
+    /// Whether the duties of `epoch` should be requested again. `slot` is the current slot. True in these cases:
+    ///
+    /// - The duties are missing, incomplete, or outdated by a reorg.
+    /// - They were fetched before the epoch started, so they may have changed since.
+    /// - A reorg could have gone unnoticed. Reorgs are detected from head events, and there has been no head event or refetch for
+    ///   `SILENT_SLOTS`.
     fn is_stale(&self, window: &Window, epoch: Epoch, slot: Slot) -> bool {
         self.epochs.get(&epoch).is_none_or(|resolved| {
             self.needs_resolving(resolved, slot)

@@ -20,7 +20,8 @@ pub(super) struct Resolved {
     /// Set if these duties came from a lagging beacon node, which lacked some of the blocks that determine them. Holds the first slot for
     /// which this node uses these duties.
     pub(super) lagging_since: Option<Slot>,
-    /// The first and last slot of each past period in which this node used duties from a lagging beacon node.
+    /// The past slot ranges in which this node used duties from a beacon node that was missing blocks. Maps each range's first slot to its
+    /// last. Kept after the duties are refetched, to explain duties that were missed in those slots.
     pub(super) lagged: BTreeMap<Slot, Slot>,
     /// The duty kinds that are still unknown for this epoch.
     pub(super) unknown: BTreeSet<DutyKind>,
@@ -93,8 +94,8 @@ impl Resolved {
         self.unknown.retain(|kind| previous.unknown.contains(kind));
     }
 
-    /// Whether the duties that this node used in `slot` came from a lagging beacon node. Refetching the duties after that slot does not
-    /// change the result.
+    /// Whether the duties that this node used in `slot` came from a beacon node that was missing blocks. This stays true for a past slot
+    /// even after correct duties have been fetched.
     pub(super) fn lags_in(&self, slot: Slot) -> bool {
         self.lagging_since.is_some_and(|since| since <= slot)
             || self.lagged.range(..=slot).any(|(_, until)| slot <= *until)

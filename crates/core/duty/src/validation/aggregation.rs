@@ -116,8 +116,9 @@ pub(crate) struct ContributionView<'a> {
     pub(crate) blocks: &'a BTreeMap<GroupKey, Root>,
     /// The contributions that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>>,
-    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision. The value may then have
-    /// smaller contributions, and may leave out validators.
+    /// Whether the relaxed validation rules apply. They start after at least f + 1 rounds without a decision, which suggests that honest
+    /// nodes disagree. The value may then leave out validators, and its contributions may have far fewer participants than the local beacon
+    /// node's.
     pub(crate) is_late: bool,
 }
 

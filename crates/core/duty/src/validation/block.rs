@@ -40,15 +40,18 @@ pub(crate) struct ProposerView<'a> {
     pub(crate) has_own_block_failed: bool,
     /// The payload that the block's parent committed to, if a local beacon node has reported it (Gloas).
     pub(crate) parents_payload: Option<HeadPayload>,
-    /// True if f + 1 nodes have proposed or voted for the block, or if consensus has gone undecided for so long that `is_late` is set.
-    /// Either way, an honest node probably sees the chain differently. This node then tolerates a block that skips another block or pays
-    /// too little, rather than miss the proposal.
+    /// True if f + 1 nodes have proposed or voted for the block, or if consensus has gone undecided for at least f + 1 rounds (`is_late`).
+    /// Either way, an honest node probably sees the chain differently.
+    ///
+    /// To avoid missing the proposal, this node then tolerates a block that orphans one block of the local chain. In most cases it also
+    /// tolerates a block that pays too little.
     pub(crate) is_lenient: bool,
-    /// Whether consensus has gone undecided for so long, in both time and rounds, that validation is relaxed. This node then does not check
-    /// which payload the block builds on.
+    /// Whether consensus has gone undecided for at least f + 1 rounds and f + 1 seconds, so that validation is relaxed. This node then does
+    /// not check which payload the block builds on. Honest beacon nodes can disagree on that, and further rejections would make the cluster
+    /// miss the proposal.
     pub(crate) is_late: bool,
-    /// Whether f + 1 nodes support the block, so that a dishonest leader must have an honest supporter. Always false if f = 0, where the
-    /// leader's own vote would be enough.
+    /// Whether f + 1 nodes have proposed or voted for the block. If the leader is dishonest, at least one other, honest node has then
+    /// accepted the block. Always false if f = 0, because the leader alone would meet that count without any second opinion.
     pub(crate) is_seconded: bool,
     /// Whether this is the first round.
     pub(crate) is_first_round: bool,
@@ -135,13 +138,15 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
 }
 
 /// Whether this node checks for itself that the leader's block pays enough, instead of following the peers that have accepted the block.
+/// The first matching rule applies:
 ///
-/// Normally true. Once f + 1 nodes have backed the block or consensus is overdue (`view.is_lenient`), true only for a block with a
-/// builder's bid in the first round. A low bid is the only way for a dishonest leader to profit. An honest node without a good block of its
-/// own would accept that bid, so its vote does not show that the bid is fair.
-///
-/// But a node that cannot evaluate the bid, because it is nonzero and there is no local block to compare it with, does follow f + 1 backers
-/// (`view.is_seconded`).
+/// - Check, unless f + 1 nodes have voted for the block or consensus is overdue (`view.is_lenient`).
+/// - Skip the check if the block has no builder's bid. A low bid is the only way for a dishonest leader to profit.
+/// - Skip it after the first round, so that the cluster does not miss the proposal.
+/// - Skip it if f + 1 nodes have voted for the block (`view.is_seconded`) and this node cannot evaluate the bid. That is the case for a
+///   nonzero bid with no local block to compare it with.
+/// - Otherwise check. An honest node without a good block of its own would accept a low bid, so its vote does not show that the bid is
+///   fair.
 fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;
@@ -151,10 +156,11 @@ fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     view.is_first_round && (can_validate || !view.is_seconded)
 }
 
-/// Rejects a block that drops its parent's payload although the local block keeps that payload (Gloas).
+/// Rejects a block that does not build on its parent's payload, although the local block does (Gloas). If that payload arrived in time,
+/// fork choice would orphan such a block.
 ///
-/// Fork choice keeps a payload that arrived in time, and orphans a block that drops it. Peers' votes for the block do not override this
-/// check. Several honest nodes, including the leader, may all be missing the payload.
+/// The rejection stands even if peers have voted for the block. Their votes prove little, because several honest nodes, including the
+/// leader, may all have missed the payload.
 fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if view.fork < Fork::Gloas || view.is_late {
         return Validity::Accept;
@@ -217,8 +223,10 @@ fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
     view.later_blocks >= too_many && !is_own_parent
 }
 
-/// Checks that the block pays the proposer enough, compared with the local block. This node can tell what a block pays only if it contains
-/// a builder's bid, or if its payload is empty. Any other block passes.
+/// Checks that the block pays the proposer enough. This node can tell what a block pays in only two cases, and any other block passes:
+///
+/// - The block has a builder's bid. The bid must usually reach both the configured minimum and half of what the local block pays.
+/// - The payload is empty, so it pays no fees. The block is rejected if the local block pays at least `WORTH_A_ROUND_GWEI`.
 fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let bid = view.bid_gwei;
     if bid.is_none() && !proposal.is_payload_empty() {

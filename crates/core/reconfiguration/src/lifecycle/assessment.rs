@@ -79,8 +79,9 @@ pub enum RestoredShares {
     /// The cluster still uses these key shares, as confirmed by this node's operator or by all peers. A peer confirms by running the same
     /// lock with shares that have no expiry epoch. Resharing sets such an epoch.
     ///
-    /// Only in this state may the doppelganger check end because an epoch passed without attestations. In any other state, nodes with newer
-    /// shares might just be offline.
+    /// Only in this state do epochs without attestations count towards ending the doppelganger check. Silence alone does not show that the
+    /// restored shares are safe to use. Newer shares may exist on nodes that are offline, and those nodes would sign again when they
+    /// return.
     Confirmed,
     /// These peers have not confirmed that our shares are current. Empty in a one-operator cluster, where the user confirms by hand.
     Unconfirmed(Vec<PeerIndex>),
@@ -141,15 +142,16 @@ pub(super) struct Holder {
     pub(super) has_attested: Option<bool>,
 }
 
-/// What an operator has yet to show after a resharing: the current lock, a backup, or the ability to sign. This node keeps its old key
-/// shares until these requirements are met.
+/// A requirement that an operator has not met yet after a resharing, as far as this node can tell from that operator's reports and
+/// attestations. This node keeps its old key shares until every operator runs the current lock, has a backup, and can sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lack {
     /// The operator's node has not shown that it runs the current lock.
     Lock,
     /// The operator has not reported a backup.
     Backup,
-    /// The operator's node has not shown that it can sign.
+    /// There is no evidence that the operator's new key shares work. Its node reports that it cannot do its duties, or has sent no partial
+    /// attestation recently although validators are active.
     Signatures,
 }
 

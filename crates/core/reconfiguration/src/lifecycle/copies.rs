@@ -68,8 +68,11 @@ impl Lifecycle {
         }
     }
 
-    /// Deletes the recovery secret, which came from a backup and decrypts the copies of this node's key shares that peers store. Waits
-    /// until the restore from that backup is complete, and at least `threshold` nodes use the current lock.
+    /// Deletes the recovery secret once a restore from backup no longer needs it. The secret came from the backup, and decrypts the copies
+    /// of this node's key shares that peers store.
+    ///
+    /// The node needs the secret to recover newer shares if the backup turns out to be outdated. So the secret is kept until the restore is
+    /// complete, and at least `threshold` nodes use this node's lock.
     pub(super) fn forget_secret_when_restored(&self, facts: &Facts<'_>, step: &mut Step) {
         let peers_with_same_lock =
             step.findings.locks.values().filter(|lock| **lock == PeerLock::Same).count() as u64;

@@ -23,7 +23,8 @@ pub struct Facts<'a> {
     pub proofs: &'a ReplacementProofs,
     /// All operators of the current lock, including this node's operator.
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
-    /// Whether a beacon node has reported that no validator is active.
+    /// Whether a beacon node has reported that none of the cluster's validators is active, for example because they await activation or
+    /// have exited.
     pub is_idle: bool,
     /// The known upcoming slots in which the cluster proposes a block.
     pub proposals: &'a BTreeSet<eth::Slot>,

@@ -36,7 +36,7 @@ pub enum SharesState {
     HandingOver(Epoch),
     /// The cluster has removed this operator. The operator's shares sign until the end of this epoch.
     Removed(Epoch),
-    /// The cluster has created new key shares that this node does not have.
+    /// The cluster has created new key shares that this node does not have. The node's current shares expire after the given epoch.
     Behind(Epoch),
     /// The listed peers run a cluster lock with key shares that this node has never had. They are more than f, the number of faulty nodes
     /// tolerated. But there is no proof yet that this node's shares were replaced.
@@ -54,7 +54,8 @@ pub enum Fix {
     /// The slashing ledger has an expiry epoch for the key shares, but no key ceremony is running to replace them. The operator must do one
     /// of these:
     ///
-    /// - If `phalanx edit` has created a new cluster lock with new shares, start a second node with that lock.
+    /// - If `phalanx edit` has created a new cluster lock with new shares, start a separate node with that lock. This node keeps signing
+    ///   until its shares expire, and the new node takes over afterwards. Then stop this node.
     /// - If no new lock exists, cancel the expiry in the ledger, so that the current shares keep signing.
     RunNewNode,
     /// Restore a backup, so that the node can fetch and decrypt the copy of its new key shares that its peers store. Without a backup, the

@@ -16,8 +16,10 @@ pub struct Step {
     pub actions: Vec<Action>,
     /// The time at which the next step must run, even if no input has changed.
     pub wake: Option<Time>,
-    /// Whether the key shares restored from a backup might have been replaced. While this is true, the doppelganger check does not count
-    /// epochs without attestations, because nodes with the newer shares might just be offline.
+    /// Whether the key shares restored from a backup might have been replaced.
+    ///
+    /// The doppelganger check normally ends after enough epochs in which the validators do not attest. While this is true, such epochs do
+    /// not count. Nodes with newer shares might just be offline, and would sign again when they return.
     pub doubts_shares: bool,
     /// Information for the operator. No decision depends on it.
     pub findings: Findings,
@@ -29,10 +31,13 @@ pub struct Step {
 /// documented as "not retried" are returned only once each time their cause arises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// An action that touches key shares, the recovery secret or the slashing ledger.
+    /// A security-sensitive action. It touches the key shares, the slashing ledger, or the *recovery secret*, which decrypts the copies of
+    /// this node's key shares that peers store.
     Keys(KeyAction),
-    /// Tell the engine whether more than f peers run a cluster lock with key shares that this node has never had. While they do (`true`),
-    /// the engine signs no attestations or blocks. This action is sent when the value changes, and is not retried.
+    /// Stop (`true`) or resume (`false`) the engine's signing of attestations and blocks. Signing stops while more than f peers announce a
+    /// set of key shares that is unknown to this node, because the cluster may have replaced this node's shares.
+    ///
+    /// This action only sets a flag in the engine. It is sent when the value changes, and is not retried.
     SetEngineStopped(bool),
     /// Tell the duty engine which peers to ignore in the doppelganger check after a restore from backup. Peers' attestations normally prove
     /// that the restored key shares are still valid, but these peers might already be signing with newer shares. This action is sent
@@ -40,8 +45,8 @@ pub enum Action {
     PassDoubtedPeers(BTreeSet<PeerIndex>),
     /// Verify the next cluster lock. Use the same checks as at startup.
     VerifyNext,
-    /// Before a planned restart, query whether the peers can sign. This action is sent once for each slot in which the restart is
-    /// scheduled, and is not retried.
+    /// Before a planned restart, query whether the peers can sign. This action is sent once, at the start of the slot chosen for the
+    /// restart, and is not retried. If the restart is postponed, it is sent again in the new slot.
     QueryPeers,
     /// Restart the node with the same lock.
     Restart,
@@ -57,8 +62,10 @@ pub enum Action {
 /// The actions that touch key shares, a secret or the slashing ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyAction {
-    /// Make the ledger refuse all blocks and attestations after this epoch. Sent once when the node learns of a new expiry epoch, and not
-    /// retried.
+    /// Make the ledger refuse all blocks and attestations after this epoch.
+    ///
+    /// Sent once when the node learns of a new expiry epoch, and not retried. If the write fails, the ledger closes and permits nothing.
+    /// The write is repeated when the ledger is reopened.
     Expire(Epoch),
     /// Sign these pending exits with the next lock's shares.
     CarryExits(BTreeSet<Exit>),

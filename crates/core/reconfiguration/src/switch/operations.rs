@@ -18,7 +18,8 @@ pub struct Plan {
     /// Whether the operators' signed reports prove that the current key shares were replaced. A next lock that only adds validators relies
     /// on those shares, so it is then obsolete.
     pub have_shares_ended: bool,
-    /// Whether the new key shares take over the pending exits (see [`carries_exits`](super::carries_exits)).
+    /// Whether the exits that this node has signed, but that still lack enough partial signatures, stay pending after the switch. If so,
+    /// their partial signatures are replaced by ones from the new key shares (see [`carries_exits`](super::carries_exits)).
     pub carries_exits: bool,
 }
 
@@ -27,13 +28,14 @@ pub struct Plan {
 pub enum Operation {
     /// Move the next lock's directory to the archive. The node does not switch to it.
     ArchiveNextLock,
-    /// Decide which pending exits survive the switch to the next lock.
+    /// Decide which pending exits survive the switch to the next lock. A *pending exit* is one that this node has signed, but that still
+    /// lacks enough partial signatures.
     ///
-    /// The node has already re-signed each pending exit with its new key shares. If `are_carried` is false, drop all re-signed exits.
-    /// Otherwise keep those whose original is still pending.
+    /// The node re-signs these exits with its new key shares before the switch. Keep each re-signed exit whose original is still pending.
+    /// If `are_carried` is false, because the next lock has a lower threshold, drop them all.
     SelectExits {
-        /// Whether pending exits are carried over to the new key shares. False if the change lowers the threshold, because fewer operators
-        /// would then be enough to complete those exits.
+        /// Whether to keep this node's incomplete exits, re-signed with the new key shares. False if the change lowers the threshold. The
+        /// operator signed those exits under the old threshold, and did not agree that fewer operators could complete them.
         are_carried: bool,
     },
     /// Record on disk that the node has begun to switch to the next cluster lock. After a crash, it must finish the switch before it runs.

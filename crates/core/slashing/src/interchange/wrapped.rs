@@ -23,8 +23,8 @@ struct KeymanagerResponse<'a> {
     /// The embedded interchange file. Present only in a keymanager API response.
     #[serde(borrow, alias = "slashingProtection")]
     slashing_protection: Option<&'a RawValue>,
-    /// The top-level `metadata` field of an EIP-3076 file. A keymanager API response has none, so input with both fields is rejected as
-    /// ambiguous.
+    /// The top-level `metadata` field of an EIP-3076 file. A keymanager API response has none, so input with both `metadata` and
+    /// `slashing_protection` is rejected as ambiguous.
     metadata: Option<IgnoredAny>,
 }
 

@@ -26,8 +26,11 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestations to export. Normally these are one record with the epochs of the validator's floor, followed by the records
-/// above that floor. The floor is the validator's lower bound for signing, and the first record passes it on to the importing client.
+/// Returns the attestations to export: one record with the epochs of the validator's floor, followed by the records above that floor. The
+/// floor is the validator's lower bound for signing, and the first record passes it on to the importing client.
+///
+/// After importing a slashable history, a record may have one epoch above the floor and the other below it. Exporting it would give the
+/// importing client a lower floor. The result is then a single record with the highest source and the highest target.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];

@@ -58,8 +58,8 @@ impl<S: Store> Ledger<S> {
         Ok(())
     }
 
-    /// Durably stores the last epoch in which this node's key shares may sign before new shares take over. Overwrites any stored value
-    /// without comparing the two.
+    /// Durably stores the last epoch in which this node's key shares may sign before new shares take over. Overwrites any stored epoch, so
+    /// the caller must check that this does not move the limit to a later epoch.
     fn store_handover(&mut self, handover: Handover) -> Result<(), Error> {
         self.write(&Batch { handover: Some(HandoverChange::Promised(handover)), ..Batch::default() })?;
         self.handover = Some(handover);

@@ -1,4 +1,4 @@
-//! The differences between two minor versions of Charon in a ceremony (docs/protocol/wire.md 2.3, 6.3).
+//! The differences between the ceremony protocols of Charon v1.10 and v1.11 (docs/protocol/wire.md 2.3, 6.3).
 
 use std::fmt;
 

@@ -21,8 +21,8 @@ use crate::reject::Reject;
 
 const LOCK_HASH: u64 = 101;
 const REGISTRATIONS: u64 = 102;
-/// The tag, sent in the message's slot field, for signatures of deposits with the smallest amount. Each further amount uses the next
-/// number.
+/// The tag for deposit signatures. A ceremony reuses the message that carries a duty's partial signatures, and puts a tag for what was
+/// signed in its slot field. The smallest deposit amount uses this number, and each further amount uses the next one.
 const DEPOSITS: u64 = 200;
 
 fn slot(object: SignedObject) -> u64 {

@@ -39,8 +39,8 @@ impl DecodedPartials {
         }
     }
 
-    /// Rebuilds the map to halve its memory use while the set is queued for the engine. A `BTreeMap` that is built in one pass has full
-    /// nodes.
+    /// Rebuilds the map to halve its memory use while the set is queued for the engine. Collecting into a `BTreeMap` packs its tree
+    /// tightly, whereas inserting entries one by one leaves unused space.
     pub(crate) fn compacted(mut self) -> DecodedPartials {
         self.set.partials = self.set.partials.into_iter().collect();
         self
@@ -63,8 +63,10 @@ impl Codec {
         write_set(&proto::Duty { slot: set.duty.slot.0, r#type: i32::from(set.duty.kind.number()) }, &entries)
     }
 
-    /// Decodes a set of partial signatures that the peer `from` sent in Charon's encoding. Entries that sign a bare block root are
-    /// rejected, because that encoding does not allow them.
+    /// Decodes a set of partial signatures that the peer `from` sent in Charon's encoding.
+    ///
+    /// Rejects block signatures that carry only the block's root instead of the whole block. The decoder understands that form because the
+    /// node's own duty traces use it, but Charon's protocol does not allow it.
     ///
     /// # Errors
     /// As for [`Codec::partial_set`].

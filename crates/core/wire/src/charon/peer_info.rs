@@ -36,15 +36,17 @@ pub struct PeerInfo {
     pub release: String,
     /// Whether the peer has a backup of all its key shares for its current lock. `None` if its software does not report this.
     pub has_backup: Option<bool>,
-    /// Whether the peer's ledger has stored a last epoch, after which its key shares will not sign. Release 0.4.0 never sets this.
+    /// Whether the peer's slashing ledger has an expiry epoch for its key shares, after which they will not sign. A peer on Phalanx 0.4.0
+    /// never sets this.
     pub has_promised: bool,
     /// The hash of the lock that the peer is waiting to switch to. Empty if there is no such lock, and `None` if its software does not
     /// report this.
     pub next_lock_hash: Option<Vec<u8>>,
     /// The epoch of the last fork in the peer's fork schedule. `None` if its software does not report this.
     pub last_fork_epoch: Option<u64>,
-    /// The operator indices of the nodes that the sender depends on as relays. If the sender can reach a peer only through one other node,
-    /// that node is listed. A node is listed twice if two peers depend on it.
+    /// The operator indices of the cluster nodes that the sender needs to relay its connections. There is one entry for each peer that the
+    /// sender can reach only through a single other node, and it names that other node. So an index appears twice if that node is the only
+    /// route to two peers.
     pub sole_relays: Vec<u8>,
     /// A bitmask of the peer's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5). Release 0.5.0 sets no bits.
     pub gloas_gaps: u32,
@@ -142,8 +144,8 @@ impl PeerInfo {
         })
     }
 
-    /// Whether this node supports the peer's protocol version: v1.0 to v1.11 and anything newer (docs/protocol/wire.md
-    /// 2.5).
+    /// Whether this node supports the peer's protocol version (docs/protocol/wire.md 2.5). A Charon peer must report v1.0 or later, with no
+    /// upper limit. Any other client is accepted, whatever version it reports.
     pub fn is_supported(&self) -> bool {
         let foreign = !self.client.is_empty() && self.client != "charon";
         foreign || SuiteVersion::read(&self.version).is_some_and(|version| version.numbers >= (1, 0))
@@ -161,8 +163,10 @@ impl PeerInfo {
         }
     }
 
-    /// Whether the peer runs Charon v1.11-rc2 or later. That release was the first to decode several contributions per validator, and the
-    /// first to report its client name. A peer that reports v1.11-dev may be older.
+    /// Whether the peer runs Charon v1.11-rc2 or later, the first release to decode several contributions per validator.
+    ///
+    /// A version such as v1.11-dev could be from before or after rc2. That release was also the first to report its client name, so such a
+    /// peer counts only if it has reported one.
     fn is_since_v1_11_rc2(&self, version: &SuiteVersion<'_>) -> bool {
         let label = match version.numbers.cmp(&(1, 11)) {
             Ordering::Less => return false,

@@ -52,8 +52,9 @@ pub(crate) struct PeerInformation {
     /// The epoch of the last fork in the schedule that the node follows.
     #[prost(uint64, optional, tag = "1004")]
     pub(crate) last_fork_epoch: Option<u64>,
-    /// The operator indices of the nodes that the sender depends on as relays. If the sender can reach a peer only through one other node,
-    /// that node is listed. A node is listed twice if two peers depend on it.
+    /// The operator indices of the cluster nodes that the sender needs to relay its connections. There is one entry for each peer that the
+    /// sender can reach only through a single other node, and it names that other node. So an index appears twice if that node is the only
+    /// route to two peers.
     #[prost(bytes = "vec", tag = "1005")]
     pub(crate) sole_relays: Vec<u8>,
     /// Whether the node's ledger has stored a last epoch, after which its key shares will not sign.
@@ -62,11 +63,11 @@ pub(crate) struct PeerInformation {
     /// A bitmask of the node's components that are not known to be ready for Gloas.
     #[prost(uint32, tag = "1007")]
     pub(crate) gloas_gaps: u32,
-    /// Whether the node uses builders' blocks, if it copies that setting from its peers because `builder-api` is not configured. Absent
-    /// otherwise.
+    /// Whether the node accepts builder blocks. Present only if its operator has not configured `builder-api`, so that the node copies the
+    /// setting from its peers.
     ///
-    /// Such a node sends false in `builder_api_enabled` (field 6), because release 0.6.0 would take true there for the operator's own
-    /// choice.
+    /// Such a node always sends false in `builder_api_enabled` (field 6). Nodes that copy the setting turn builders on only if most
+    /// operators have enabled them explicitly. Release 0.6.0 would wrongly count true in that field as such a choice.
     #[prost(bool, optional, tag = "1008")]
     pub(crate) followed_builder_api: Option<bool>,
     /// The slot of the node's latest signing failure that its operator has dismissed with `status --dismiss`.

@@ -20,7 +20,8 @@ pub(super) enum BlockForm {
     Held = 2,
 }
 
-/// The error for a block header that is malformed, or whose block form is not allowed in the message.
+/// The error for an invalid `BlockHeader`, the wire prefix before an encoded block (not a beacon block header). Also used if the message
+/// does not allow the block in the form that was sent, such as only its root.
 pub(super) const BAD_BLOCK_HEADER: Reject = Reject::Malformed("block header");
 
 /// The size of the header that precedes a block, in bytes. The header's last four bytes repeat this number as an offset.

@@ -47,7 +47,8 @@ pub(super) struct WatermarkReply {
     /// Since when the replying peer has been continuously recording signatures, in nanoseconds since genesis. Earlier releases omit it.
     #[prost(sint64, optional, tag = "5")]
     pub(super) since_ns: Option<i64>,
-    /// Since when the requesting node has been in uninterrupted contact with the peer, in nanoseconds since genesis.
+    /// Since when the replying peer has received the querying node's messages without a gap, in nanoseconds since genesis. Earlier releases
+    /// omit it.
     #[prost(sint64, optional, tag = "6")]
     pub(super) linked_since_ns: Option<i64>,
 }

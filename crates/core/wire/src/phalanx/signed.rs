@@ -73,10 +73,11 @@ pub(super) fn split(signed: &Signed, fields: &mut Vec<u8>) -> Vec<u8> {
 /// adds the data that several validators share.
 pub(super) type Join = Box<dyn Fn(&mut Reader<'_>) -> Result<Signed, Reject>>;
 
-/// Decodes the data that several validators have signed, such as attestation data, which a bundle of partial signatures contains only once.
+/// Decodes the shared part of a bundle of partial signatures, such as attestation data. The bundle holds this part only once for all
+/// validators that signed it.
 ///
-/// Returns a closure to call for each validator. The closure reads that validator's own fields, such as its index, and returns the complete
-/// signed message.
+/// Returns a closure to call with a `Reader` over each validator's entry in the bundle. The closure reads that validator's own fields, such
+/// as its index, and combines them with the shared part. It returns the message that the validator signed, without the signature.
 pub(super) fn object(preset: Preset, kind: DutyKind, bytes: &[u8]) -> Result<Join, Reject> {
     if bytes.len() > LONGEST_OBJECT {
         return Err(Reject::Malformed("bundle: a signed object is too long"));

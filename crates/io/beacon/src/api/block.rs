@@ -204,7 +204,8 @@ struct Data {
     slot: Slot,
 }
 
-/// Deserializes an optional root, and treats a malformed one as `None`. That is safe because a state root is only used as a cache key.
+/// Deserializes an optional state root, and treats a malformed one as `None`. That is safe because Phalanx uses these roots only as cache
+/// keys.
 pub(crate) fn root_if_valid<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Root>, D::Error> {
     Ok(Option::<String>::deserialize(deserializer)?.and_then(|text| text.parse().ok()))
 }

@@ -57,8 +57,8 @@ pub(crate) struct Call {
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) limit: usize,
     pub(crate) timeout: Duration,
-    /// Whether `timeout` is a soft limit. If true, the request is not cancelled after `timeout`, but keeps running until its response is no
-    /// longer useful.
+    /// Whether a slow request is retried instead of cancelled. If true, a hedged copy may go to the same endpoint after `timeout`. The
+    /// original request keeps running until its response is no longer useful.
     pub(crate) is_retried: bool,
     pub(crate) priority: Priority,
     /// The delay before a hedged request goes to the next endpoint. If `None`, it is derived from the first endpoint's usual latency.

@@ -31,8 +31,8 @@ pub struct ClientConfig {
     /// Blocks are an exception. If an endpoint has not responded within this timeout, the block is sent a second time. The client gives up
     /// only when this much time has passed since the end of the duty.
     pub submit_timeout: Duration,
-    /// Whether a slow query is left running past its timeout, for as long as its response would be useful. If false, the timeout cancels
-    /// the query.
+    /// Whether a slow query is retried instead of cancelled. If true, a hedged copy may go to the same endpoint after the timeout. The
+    /// original query keeps running for as long as its response would be useful.
     pub retries_queries: bool,
     /// Whether a submission keeps running after its timeout, until it is no longer useful. Otherwise the timeout cancels the submission.
     pub retries_submissions: bool,

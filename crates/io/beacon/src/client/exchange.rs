@@ -36,8 +36,8 @@ impl Client {
         Duration::from_millis(left_ms).max(call.timeout)
     }
 
-    /// Whether `call` is left running when its timeout expires, instead of being cancelled. True if the call allows that (`is_retried`),
-    /// and the deadline for a useful response is later than the timeout.
+    /// Whether `call` keeps running after its timeout, instead of being cancelled. This requires `is_retried`, which makes the timeout
+    /// trigger a retry in parallel. The deadline for a useful response must also be later than the timeout.
     pub(super) fn outlasts_timeout(&self, call: &Call) -> bool {
         self.time_limit(call) > call.timeout
     }

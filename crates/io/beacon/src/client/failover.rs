@@ -1,7 +1,8 @@
 //! Sends a query to the endpoints in rank order, with failover and hedging. The best endpoint is queried first, and the next one if it
 //! fails or is slow. The first good response wins. Aggregates are requested from all preferred endpoints at once.
 //!
-//! When choosing the next endpoint, a request that is past its timeout counts as failed, but its response still wins if it arrives first.
+//! A request may keep running past its timeout. The next endpoint is then queried as if that request had failed. The late response is still
+//! used if it is the first to arrive.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -137,8 +138,8 @@ impl Client {
 
     /// Races the endpoints in `order.preferred`, and returns the first valid response.
     ///
-    /// The lower-ranked endpoints in `order.reserve` are then tried one at a time. That happens only as long as every endpoint queried so
-    /// far has timed out or failed through its own fault. Not having the requested data is not a fault.
+    /// If they all fail or time out, tries the last-resort endpoints in `order.reserve` one at a time. These only stand in for broken
+    /// endpoints. So no more of them are tried once a working endpoint has responded that it does not have the requested data.
     async fn race_endpoints<T: Send>(
         &self,
         order: Order,
@@ -231,8 +232,10 @@ impl Client {
         result
     }
 
-    /// Whether the endpoint is known to be healthy and synced. The first configured endpoint only needs a healthy state. Any other endpoint
-    /// must also be polled regularly for its sync status.
+    /// Whether the endpoint can be assumed to be synced, without requesting its sync status.
+    ///
+    /// Its state must be `State::Healthy`, which means that it is not known to be failing or behind. Its sync status must also be polled
+    /// regularly, unless it is the first configured endpoint.
     fn is_known_in_sync(&self, endpoint: &Endpoint) -> bool {
         let is_polled = self.is_watched() && !self.is_idle(endpoint.position);
         endpoint.state() == State::Healthy && (is_polled || endpoint.position == 0)

@@ -65,11 +65,11 @@ impl Heads {
 }
 
 impl Followed {
-    /// Forwards `event` to validator clients if it is about the chosen head, and is the first of its topic. Any endpoint may supply it,
-    /// because the endpoint whose head was chosen may not support the topic.
+    /// Forwards `event` to validator clients if it is about the chosen head, and no event with its topic has been forwarded for that head
+    /// yet. The event may come from any endpoint, because the one that supplied the head may not support the topic.
     ///
-    /// With `may_update`, also forwards a changed event, since from Gloas on a head is announced again with its payload. The update must
-    /// come from the endpoint whose head was chosen, or from the one that sent the previous event.
+    /// With `may_update`, also forwards an event whose data differs from the one already forwarded. From Gloas on, a head is announced
+    /// again with its payload. Such an update must come from the endpoint that supplied the head or the forwarded event.
     fn offer(
         &mut self,
         event: &Announcement,
@@ -134,8 +134,10 @@ impl Client {
         self.inner.heads.lock().is_followed_at(position) == Some(false)
     }
 
-    /// Whether the endpoint is responsive and has the head that this node follows. This expires one slot after the head was chosen, because
-    /// an endpoint whose events are not arriving may have a newer head by then.
+    /// Whether the endpoint is responsive and has the head that this node follows.
+    ///
+    /// Returns false for every endpoint once that head was chosen a slot or more ago. By then, an endpoint whose events are not arriving
+    /// may have a newer head.
     pub(super) fn has_head(&self, endpoint: &Endpoint) -> bool {
         let slot = self.slot_duration();
         let is_silent = endpoint.is_silent();

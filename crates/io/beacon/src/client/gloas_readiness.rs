@@ -21,7 +21,8 @@ use crate::error::Problem;
 /// The timeout for each readiness probe.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum size of a builder list response. It fits about 2,000 builders, in case a beacon node ignores the filter.
+/// The maximum size of a builder list response. The request names specific builders, but a beacon node may return all of them, so this fits
+/// about 2,000.
 const BUILDERS_BYTES: usize = 1 << 20;
 
 /// A route that no beacon node has, used to see how an endpoint responds to unknown routes. It resembles the real route, so that a proxy
@@ -107,11 +108,13 @@ impl Client {
         }
     }
 
-    /// Returns the subset of `keys` that are builders in an endpoint's head state and have not exited. Returns `None` if the endpoint does
-    /// not support this route, which no duty needs.
+    /// Returns the subset of `keys` that are builders in an endpoint's head state and have not exited.
+    ///
+    /// Returns `None` if the endpoint does not have the builders route, or rejects the request's content (status 400, 415 or 422). No duty
+    /// needs this route.
     ///
     /// # Errors
-    /// The endpoint cannot list its builders, as is the case before Gloas.
+    /// The request fails in any other way, or the response is malformed.
     pub async fn registered_builders_at(
         &self,
         position: usize,

@@ -74,8 +74,8 @@ pub(super) fn lacks_route(status: u16) -> bool {
     matches!(status, 404 | 405 | 501)
 }
 
-/// Whether the HTTP status means that the request's content was rejected. Lighthouse also returns such a status for a route that it does
-/// not have.
+/// Whether the HTTP status means that the request's content was rejected (400, 415 or 422). This does not prove that the route exists,
+/// because Lighthouse also returns such a status for unknown routes.
 pub(super) fn refuses_content(status: u16) -> bool {
     matches!(status, 400 | 415 | 422)
 }

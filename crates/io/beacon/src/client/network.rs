@@ -28,8 +28,10 @@ impl Client {
         }
     }
 
-    /// Fetches each endpoint's chain configuration, and returns them in the configured order, including any that differ from the cluster's
-    /// chain. An endpoint that differs is not used until it matches again. Idle spares are left out.
+    /// Fetches the chain configuration of each endpoint in use, and returns the results in the configured order. Spare (rate-limited
+    /// backup) endpoints come last in that order, and are left out while they are idle.
+    ///
+    /// A configuration that differs from the cluster's chain is returned too, but its endpoint is not used until it matches again.
     pub async fn specs(&self) -> Vec<Result<Spec, EndpointFailure>> {
         let in_use = (0..self.inner.endpoints.len()).filter(|position| !self.is_idle(*position)).count();
         self.specs_of(&self.inner.endpoints[..in_use], |_| false).await

@@ -42,7 +42,8 @@ impl Client {
         Ok(Some(block))
     }
 
-    /// Requests a block without its transactions. Some gateways lack that route, and Gloas blocks have no blinded form.
+    /// Builds a request for a blinded block, which omits the transactions. The request falls back to the full block, because some gateways
+    /// do not serve blinded blocks, and Gloas blocks have no blinded form.
     pub(super) fn blinded_block_call(&self, id: impl std::fmt::Display) -> Call {
         Call {
             plainer_form: Some(PlainerForm::FullBlock(format!("/eth/v2/beacon/blocks/{id}"))),

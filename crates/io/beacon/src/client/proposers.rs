@@ -77,8 +77,10 @@ impl Client {
         self.send_to_each(&call, Rejection::Excused).await;
     }
 
-    /// Sends the validators' registrations to every endpoint, which forwards them to its builders. An endpoint without builders returns an
-    /// error, so the result does not affect its health. An endpoint with builders responds only after they have responded.
+    /// Sends the validators' registrations to every endpoint, which forwards them to its builders.
+    ///
+    /// A rejection does not count against an endpoint's health, because a healthy endpoint without builders rejects registrations too. The
+    /// timeout is at least `forward_timeout`, because an endpoint waits for its builders before it responds.
     ///
     /// # Errors
     /// Fails if no endpoint accepts the registrations.

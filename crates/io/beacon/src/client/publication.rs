@@ -1,8 +1,8 @@
-//! Publishes blocks and, since Gloas, their payloads. Either is lost if it is published late.
+//! Publishes blocks and, since Gloas, their payloads. Both are sent the same way, and both are lost if they are published late.
 //!
-//! The block goes to all endpoints in parallel, and each may take until the end of the duty to accept it, because some beacon nodes query
-//! builders before they respond, and abort if the connection closes. Failed endpoints are retried until a preferred one has the block. An
-//! endpoint that rejects SSZ gets JSON.
+//! A block goes to all endpoints in parallel. The requests stay open until the duty ends, because some beacon nodes query builders before
+//! they respond, and abort if the connection closes. Failed requests are retried until a preferred endpoint, rather than a last-resort one,
+//! has the block. An endpoint that rejects SSZ gets JSON.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -221,9 +221,11 @@ impl Client {
 
     /// Publishes to one endpoint, retrying until it has the block or the duty is over.
     ///
-    /// Retries also stop once another endpoint has the block. If this endpoint is authoritative and reachable on the right chain, only
-    /// another authoritative endpoint counts. Authoritative endpoints are the preferred beacon nodes that have the chain head, or all
-    /// preferred ones if none has it.
+    /// Retries also stop once another endpoint has the block. But if this endpoint is authoritative, reachable and on the right chain, they
+    /// stop only once another authoritative endpoint has it.
+    ///
+    /// An endpoint is authoritative if it is in `Ranking::preferred` and has the chain head. If no preferred endpoint has the head, all of
+    /// them are authoritative.
     async fn publish_until_accepted(
         &self,
         endpoint: &Arc<Endpoint>,
@@ -290,10 +292,11 @@ impl Client {
         Err(last_problem)
     }
 
-    /// Reports an endpoint's result to the callback from `observing_publications`, once the endpoint has the block.
+    /// Reports the result for an endpoint that now has the block to the callback from `observing_publications`.
     ///
-    /// `lasting_problem` is an error that the endpoint kept returning before it had the block. The block has since proved valid, so that
-    /// error is reported as the endpoint's fault.
+    /// If the endpoint accepted the request, reports a success. Otherwise the request failed, but the endpoint got the block anyway, for
+    /// example from gossip. The block is then known to be valid, so an error can be the endpoint's fault. Reports the last error if it
+    /// counts as a failure, or else `lasting_problem`, an error that the endpoint kept returning earlier.
     fn report_delivery(
         &self,
         endpoint: &Endpoint,

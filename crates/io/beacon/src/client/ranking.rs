@@ -16,8 +16,8 @@ pub struct Ranking {
     /// The last-resort endpoints. They are queried only after all preferred ones have failed through their own fault. Not having the
     /// requested data is not a fault.
     pub reserve: Vec<usize>,
-    /// The endpoints in the `reserve` list that are on another fork. They still get submissions, but only the queries that target them
-    /// explicitly.
+    /// The last-resort endpoints (see `reserve`) that are on the other side of a chain split. They still get submissions. Queries skip
+    /// them, unless the caller picks that endpoint explicitly.
     pub contradicted: Vec<usize>,
     /// Whether the spare endpoints are in use like the others, instead of being idle.
     pub needs_spares: bool,
@@ -58,8 +58,8 @@ impl Client {
         Client { only: Some(position), ..self.clone() }
     }
 
-    /// Sets the order in which endpoints are queried. The ranking is ignored unless it lists each endpoint exactly once and prefers at
-    /// least one.
+    /// Sets the order in which endpoints are queried. `ranking.preferred` must not be empty, and together with `ranking.reserve` it must
+    /// list each endpoint exactly once. Otherwise the ranking is ignored.
     pub fn rank(&self, ranking: Ranking) {
         let mut named = [ranking.preferred.as_slice(), &ranking.reserve].concat();
         named.sort_unstable();
@@ -151,8 +151,9 @@ impl Client {
 
     /// Updates the metric that shows whether a fallback is used instead of the first configured endpoint.
     ///
-    /// The metric is set while the ranking has demoted the first endpoint. If nothing monitors the endpoints (see `set_watched`), it is
-    /// also set while that endpoint is unhealthy. With monitoring, a single failed request thus raises no alert.
+    /// The metric is set while the first endpoint is not in `Ranking::preferred`. If the caller polls the endpoints itself (see
+    /// `set_watched`), only the ranking counts, so one failed request does not trigger alerts on the metric. Otherwise the metric is also
+    /// set while the first endpoint is unhealthy.
     pub(super) fn show_use_of_first(&self) {
         let is_failing = !self.is_watched() && self.inner.endpoints[0].state() != State::Healthy;
         let is_demoted = !self.inner.ranking.borrow().preferred.contains(&0);

@@ -36,7 +36,8 @@ impl Client {
         self.inner.endpoints[position].warnings.lock().is_unwell = is_unwell;
     }
 
-    /// Whether every endpoint in use has already been logged as unhealthy.
+    /// Whether every endpoint in use is currently marked as unhealthy. The caller sets and clears that mark with `set_unwell` when it logs
+    /// an endpoint's health.
     pub fn are_all_unwell(&self) -> bool {
         let mut in_use = self.inner.endpoints.iter().filter(|endpoint| !self.is_idle(endpoint.position));
         in_use.all(|endpoint| endpoint.warnings.lock().is_unwell)
@@ -114,8 +115,8 @@ impl Client {
 
     /// Records a finished request in the metrics.
     ///
-    /// The error metric tracks requests that no endpoint can serve. So a failed request that was pinned to one endpoint is not recorded if
-    /// another endpoint is healthy.
+    /// A failed request that was pinned to one endpoint is skipped entirely, including its latency, if another endpoint is healthy. The
+    /// error metric is meant for requests that no endpoint can serve.
     pub(super) fn count_finished(&self, request: &'static str, started: Instant, has_failed: bool) {
         let works = |position: usize| {
             self.only.is_some_and(|only| only != position)

@@ -1,7 +1,7 @@
 //! Queries for the rewards that the chain has paid, and for the headers and duties needed to interpret them.
 //!
-//! No duty depends on these queries, and a beacon node may have to load an old state to serve one. So they go to a single healthy endpoint
-//! that is not a spare, and affect neither its health nor its monitored latency.
+//! No duty depends on these queries, and a beacon node may have to load an old state to serve one. So they go to a single healthy endpoint,
+//! and affect neither its health nor its monitored latency. They never go to a spare, which is a rate-limited backup endpoint.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -1,9 +1,10 @@
 //! Sends submissions to every endpoint, because each beacon node reaches different peers. One success is enough, and this applies
 //! separately to each item of a list.
 //!
-//! A submission that depends on the head normally needs a success from an *authoritative* endpoint: a preferred one that has the head
-//! (`Client::authoritative_endpoints`). Any endpoint's success is enough if the authoritative ones are all unreachable, or if one of them
-//! rejects the submission.
+//! A submission that depends on the head normally needs a success from an *authoritative* endpoint: one that is in `Ranking::preferred` and
+//! has the head (`Client::authoritative_endpoints`). If those all fail, the submission fails, since a retry may still reach them. Another
+//! endpoint's success counts only if a retry is unlikely to help: every authoritative endpoint is unreachable, or one of them rejected the
+//! content.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,8 +41,8 @@ impl Client {
 
     /// Runs `submit` for all endpoints in parallel. Returns as soon as one of the endpoints at the positions in `authoritative` succeeds.
     ///
-    /// If all of those fail, another endpoint's success counts in two cases: all of them are unreachable, or at least one of them rejected
-    /// the submission.
+    /// If every authoritative endpoint fails, this normally fails too, since a retry may still reach them. Another endpoint's success
+    /// counts only if a retry is unlikely to help: every authoritative endpoint is unreachable, or one of them rejected the content.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,

@@ -33,11 +33,14 @@ pub(crate) async fn admit(request: Request) -> Result<Request, ApiError> {
     Ok(request)
 }
 
-/// Whether a browser sent the request on behalf of a web page.
+/// Whether a browser sent the request on behalf of a web page. Any of these signs is enough:
 ///
-/// Browsers send `Origin` with every POST, but not with every GET. They mark a GET to the local machine with `Sec-Fetch-Site`. A page whose
-/// own domain was pointed at this machine (DNS rebinding) gets neither header, but its domain appears in `Host`. Validator clients may use
-/// any host name, such as that of a container or a reverse proxy, so the `Host` check applies only to browsers.
+/// - An `Origin` header. Browsers send it with every POST, but not with every GET.
+/// - A `Sec-Fetch-Site` header other than `none`. Browsers send it with a GET to the local machine.
+/// - A `User-Agent` that starts with `Mozilla/`, and a `Host` that is neither an IP address nor `localhost`. This catches DNS rebinding,
+///   where the first two headers are absent.
+///
+/// `Host` alone is not enough, because validator clients may use any host name, such as that of a container or a reverse proxy.
 fn is_from_web_page(headers: &HeaderMap) -> bool {
     let is_browser = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
     headers.contains_key(ORIGIN)

@@ -15,7 +15,8 @@ use super::{
     exits, liveness, node, payloads, proxy, sync, validators,
 };
 
-/// Builds the router with all routes. A request for a known path with a different method also goes to the proxy.
+/// Builds the router with all routes. A request with an unknown path, or with an unhandled method for a known path, goes to `proxy::proxy`,
+/// the handler that forwards requests to a beacon node.
 pub(crate) fn router<B: Backend>(app: Arc<App<B>>) -> Router {
     let table = Table { router: Router::new(), app: app.clone() };
     let table = duty_routes(table);

@@ -77,8 +77,9 @@ impl Shares {
     /// Replaces the group keys at `path` in the JSON with share keys. Keys in `requested` are kept, because the client requested them as
     /// group keys.
     ///
-    /// The JSON is edited as text, because a parsed tree would take five times the memory. So unusual JSON, such as a duplicate field,
-    /// reaches the client unchanged. That is harmless, since a malicious beacon node could just as well omit the entry.
+    /// The JSON is edited as text, because a parsed tree would take five times the memory. So a key in unusual JSON, such as a duplicate
+    /// field, may not be replaced, and the client may not recognise its validator. This gives a malicious beacon node no new power, since
+    /// it could just as well omit that validator.
     pub(crate) fn use_share_keys(
         &self,
         json: &mut Box<RawValue>,

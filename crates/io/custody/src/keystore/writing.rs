@@ -17,9 +17,9 @@ const SYNCS_AT_ONCE: usize = 32;
 
 /// How a set of keystores is encrypted.
 ///
-/// All keystores have the same password and salt, so one key derivation writes or opens them all. Each has its own IV. Separate salts would
-/// add no security, because an attacker needs only one keystore to test a guess. Neither would separate passwords that are stored side by
-/// side.
+/// All keystores have the same password and salt, so one key derivation writes or opens them all. Each has its own IV. A salt per keystore
+/// would add no security, because an attacker needs only one keystore to test a guess. A password per keystore would not help either,
+/// because the passwords would all be stored in the same place.
 pub struct Encryption {
     derived: DerivedKey,
     /// The random password, unless the operator's passphrase protects the keystores.

@@ -58,7 +58,8 @@ impl Drop for Shared {
     }
 }
 
-/// Capacity of the event channel to the node. Further messages wait in the inbox, where a newer message replaces an older one.
+/// Capacity of the event channel to the node. When it is full, further messages wait in the `Inbox`. There, a newer message replaces one
+/// with the same peer, channel and subject, except on channels that carry one message per validator.
 const EVENTS: usize = 64;
 /// Maximum backoff before redialling a disconnected peer. It is short because the operators are waiting for the ceremony.
 const REDIAL_CAP: Duration = Duration::from_secs(1);
@@ -145,7 +146,7 @@ impl Host {
 
     /// Sends a ceremony output to the peers that it is meant for. Outputs for the node itself are ignored.
     ///
-    /// A message is retried until the peer reads it or disconnects. The ceremony resends it when it learns that the peer has joined.
+    /// A message is retried until the peer reads it or disconnects. When the peer reconnects, the ceremony outputs the message again.
     pub fn send(&self, output: &Output) {
         match output {
             Output::Step(step) => self.0.status.send_modify(|status| status.step = *step),

@@ -24,7 +24,8 @@ pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/dkg/re
 /// Timeout for a peer to connect and respond.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Maximum number of requests to one peer. A peer without this protocol may reject it in a way that looks like a broken stream.
+/// Maximum number of attempts to request the registrations from one peer. A peer that does not support the request can look like a broken
+/// stream, so retrying might never succeed.
 const ATTEMPTS: usize = 3;
 
 /// The client and server of the protocol that exchanges updated builder registrations.

@@ -49,7 +49,8 @@ impl Router {
         }
     }
 
-    /// Returns true if this WAN connection of the router is down or has a private address. Another one may be the real uplink.
+    /// Returns true if this WAN connection of the router is down or has a private address. The router may have another WAN connection that
+    /// is the real uplink.
     pub(super) async fn is_second_choice(&self) -> bool {
         match &self.protocol {
             Protocol::Upnp(service) => service.is_second_choice().await,

@@ -1,4 +1,7 @@
-//! The part of the [`Driver`] that opens and closes subprotocols, and manages their guests (peers from outside the cluster).
+//! The part of the [`Driver`] that opens and closes subprotocols. A subprotocol is a named set of streams that lets another task, such as a
+//! key ceremony, share the node's connections.
+//!
+//! This module also manages *guests*: peers from outside the cluster that are connected only to take part in a subprotocol.
 
 use std::time::Duration;
 
@@ -16,8 +19,11 @@ use crate::streams::Inbound;
 use crate::subprotocol::{MAX_GUESTS, MAX_SUBPROTOCOLS, Opening, Request};
 use crate::visitors::Visitors;
 
-/// How long to stay connected to a guest, which is a peer from outside the cluster, after its last side channel closes. This node may leave
-/// a ceremony first, but still has to relay the guest's final messages to the others.
+/// How long to stay connected to a guest after the last subprotocol that it takes part in closes. A guest is a peer from outside the
+/// cluster, such as a joining operator in a key ceremony.
+///
+/// The guest may reach the other operators through this node's relay. If this node finishes the ceremony first, it still has to relay the
+/// guest's final messages.
 const LINGER: Duration = Duration::from_secs(2);
 
 impl Driver {

@@ -122,7 +122,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns true if a dial failure on this route is worth reporting to the operator. QUIC just times out where TCP gives a cause.
+    /// Returns true if a dial failure on this route is worth reporting to the operator. That holds for every route except direct QUIC,
+    /// which just times out without a cause. A QUIC failure is reported only if the peer has no other kind of address.
     fn explains_outage(&self, peer: PeerIndex, route: DialRoute) -> bool {
         route != DialRoute::Direct(Transport::Quic)
             || self.addresses.of(peer).iter().all(|address| transport_of(address) == Transport::Quic)

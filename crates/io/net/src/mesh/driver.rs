@@ -117,7 +117,8 @@ const CIRCUIT_CAP: Duration = Duration::from_secs(15);
 
 /// Maximum backoff between direct dials of a peer during `Limits::eager_start`.
 const EAGER_DIAL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long after startup relayed dials keep their initial backoff. Shorter than `Limits::eager_start`, because relays have rate limits.
+/// For this long after startup, the backoff between relayed dials does not grow. Direct dials have a longer such period
+/// (`Limits::eager_start`). This one is shorter because relays have rate limits.
 const EAGER_CIRCUITS_FOR: Duration = Duration::from_secs(3);
 
 /// How long a dial over TCP may take before QUIC and relays are tried.

@@ -42,7 +42,8 @@ pub(super) struct Link {
     /// When a ping or a message last showed that the connection works. `None` if the peer does not support pings.
     pub(super) last_alive: Option<Instant>,
     pinging: Pinging,
-    /// When the latest message arrived on one of the connection's shared streams.
+    /// When the latest message arrived on one of the connection's shared streams, the long-lived streams that each carry many small
+    /// messages.
     last_message: Option<Instant>,
     /// When the peer opened the newest stream that has delivered a message on this connection.
     newest_stream: Option<Instant>,
@@ -111,8 +112,11 @@ impl Link {
         }
     }
 
-    /// Marks the connection for pinging again, if its pings were suspended. Also resets `last_alive` to the last successful ping, because
-    /// the messages received since then are not trusted as proof that the connection works.
+    /// Marks the connection as possibly broken, so that its pings resume. Does nothing unless pings are suspended, which they are while the
+    /// peer's messages keep arriving.
+    ///
+    /// Called when there are signs that sending has failed. Incoming messages prove nothing about that direction, so `last_alive` goes back
+    /// to the last successful ping.
     fn doubt(&mut self) {
         if let Pinging::Held(since) = self.pinging {
             (self.last_alive, self.pinging) = (Some(since), Pinging::Doubted);
@@ -130,7 +134,7 @@ impl Link {
 /// cluster messages.
 pub(super) struct RecoveryLink {
     pub(super) connection: ConnectionId,
-    /// The hash prefix of the key shares that the remote node announced.
+    /// The first 8 bytes of the hash that the remote node announced. It is a hash of the public key shares in that node's cluster lock.
     pub(super) shares: [u8; 8],
     pub(super) since: Instant,
     /// A number that is unique to this connection. The users of side channels watch it to notice when another connection replaces this one.
@@ -236,8 +240,9 @@ impl Links {
     /// Suspends or resumes pings on the peer's connections, and returns the connections that must change. `arrivals` has the time of the
     /// latest new message on each connection.
     ///
-    /// A Phalanx peer sends a status message every second, and no pings are needed while these arrive. Once one is overdue, all connections
-    /// are pinged. So a working spare has already responded by the time a dead connection's ping is overdue.
+    /// A Phalanx peer sends a status message every second, and pings can be suspended while these arrive. Once one is overdue, all
+    /// connections are pinged, including unused ones. If the connection in use turns out to be dead, this node then already knows which
+    /// other one works.
     pub(super) fn pace_pings(
         &mut self,
         arrivals: &BTreeMap<ConnectionId, Arrivals>,
@@ -286,9 +291,9 @@ impl Links {
 
     /// Records when the latest message arrived on each connection.
     ///
-    /// If the peer's messages move away from the connection that this node sends on, the peer has found that connection broken in one
-    /// direction. A proxy can hide such a failure from TCP. So incoming messages alone do not prove that a connection works, and all
-    /// connections except the peer's new one are pinged again.
+    /// Also detects when the peer stops sending on the connection that this node uses, and switches to another. This means that the peer
+    /// has found the old connection broken in one direction, which a proxy can hide from TCP. Earlier messages then no longer count as
+    /// proof that a connection works, and pings resume on all connections except the peer's new one.
     fn note_arrivals(&mut self, arrivals: &BTreeMap<ConnectionId, Arrivals>) {
         let before = self.current_receiver().filter(|link| link.is_used).map(|link| link.id);
         for link in &mut self.all {
@@ -308,8 +313,10 @@ impl Links {
         }
     }
 
-    /// The connection on which the peer has opened its newest stream. The latest message would be misleading: when a connection that the peer
-    /// has left recovers, it delivers the messages that were stuck on it.
+    /// Returns the connection that the peer currently sends on: the one on which it opened its newest stream.
+    ///
+    /// The most recent message is not a reliable guide. When an abandoned connection recovers, it delivers the old messages that were stuck
+    /// on it.
     fn current_receiver(&self) -> Option<&Link> {
         self.all.iter().filter(|link| link.newest_stream.is_some()).max_by_key(|link| link.newest_stream)
     }

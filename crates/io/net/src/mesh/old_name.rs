@@ -26,7 +26,7 @@ use crate::multiplexer::{Connection, Window, Yamux};
 /// line and of the name.
 const PLACE: usize = 21;
 /// The first byte of `charon/priority/2.0.0`, the old name of Charon's priority protocol. libp2p rejects names without a leading slash, so
-/// it is shown a `/` in place of this byte.
+/// this byte is replaced with `/` before libp2p reads the name.
 const LETTER: u8 = b'c';
 
 /// A Yamux upgrade that translates Charon's old protocol name in every stream, and batches outgoing frames.
@@ -56,8 +56,8 @@ impl<M> Muxer<M> {
 /// in place of the first letter.
 pub(super) struct Substream<S> {
     inner: S,
-    /// The number of bytes read so far. Counting stops after offset `PLACE`, where the protocol name begins. `written` does the same for
-    /// writes.
+    /// The number of bytes read so far. It is used to find the one byte that may need rewriting: the first of the protocol name in the
+    /// multistream-select header, at offset `PLACE`. Counting stops after that byte. `written` does the same for writes.
     read: usize,
     written: usize,
 }

@@ -17,8 +17,10 @@ use super::links::RecoveryLink;
 /// transfer a cluster lock with 10,000 validators.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Maximum lifetime of a connection to a peer's second node, which has the same peer ID but older or newer key shares. Applies while the
-/// peer's regular node is connected too. It is short because libp2p's relay could pick the wrong one of the two connections.
+/// Maximum lifetime of a connection to a peer's second node, while its regular node is connected too. After a cluster change, an operator
+/// may run two nodes with the same peer ID, one with the old key shares and one with the new.
+///
+/// The time is short because this node's libp2p relay could forward circuits for that peer ID to the wrong node.
 const LONGEST_BESIDE_PEER: Duration = Duration::from_secs(10);
 
 impl Driver {
@@ -59,10 +61,10 @@ impl Driver {
         self.publish_recovery_link(peer);
     }
 
-    /// Records that a peer announced a key share hash different from this node's.
+    /// Records that a peer announced a different hash of the cluster's public key shares than this node's.
     ///
     /// An operator may run two nodes at once, with old and new shares. If the one with this node's hash is connected too, the peer still
-    /// counts as a cluster member, and the differing hash goes into `OtherShares::beside`.
+    /// counts as a cluster member, and `shares` goes into `OtherShares::beside`. Otherwise it goes into `OtherShares::instead`.
     pub(super) fn note_other_shares(&self, peer: PeerIndex, shares: [u8; 8]) {
         let is_peer_here = self.links_of(peer).any(|link| link.is_identified);
         self.to_host.other_shares.send_if_modified(|other| {
@@ -88,8 +90,8 @@ impl Driver {
         }
     }
 
-    /// Returns the oldest connection on which the peer announced key shares that are older or newer than this node's. Side channels that
-    /// allow such connections open their streams on this one.
+    /// Returns the oldest recovery link to the peer. A recovery link is a connection to a node whose key shares come from before or after a
+    /// resharing, unlike this node's. Subprotocols that allow recovery links open their streams on this one.
     pub(super) fn recovery_link_to(&self, peer: PeerIndex) -> Option<&RecoveryLink> {
         self.recovery_links.get(&peer)?.first()
     }

@@ -151,7 +151,8 @@ impl Relays {
         relay.failed_pings
     }
 
-    /// Records this node's address as observed by a relay. Relays are dialled from the listen port, so the observed port is meaningful.
+    /// Records this node's address as observed by a relay. Relays are dialled from the listen port, so the observed port shows the public
+    /// port that the listen port maps to.
     pub(super) fn identified(&mut self, id: PeerId, observed: &Multiaddr) {
         if let Some(relay) = self.connected.get_mut(&id) {
             relay.sighting = relay.sighting.or(Sighting::new(observed, true));
@@ -189,7 +190,10 @@ impl Relays {
         self.listeners.push((listener, id));
     }
 
-    /// Records that the relay accepted or renewed a reservation. Returns false if the relay forces renewals too often.
+    /// Records that the relay accepted or renewed a reservation.
+    ///
+    /// Returns false if a renewal came less than `SHORTEST_RENEWAL` after the previous one, and the caller should then disconnect. A relay
+    /// can cause this by granting very short reservations, which only keeps the node busy.
     #[must_use]
     pub(crate) fn reserved(&mut self, id: PeerId, is_renewal: bool, now: Instant) -> bool {
         self.requests.connected(id, now);

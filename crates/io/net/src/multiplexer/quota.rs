@@ -161,8 +161,11 @@ impl Quota {
         Quota(Arc::new(Mutex::new(Account { limit, ..Account::default() })))
     }
 
-    /// Reserves `bytes` of the quota for a connection's whole receive window. This is for connections such as QUIC, whose own flow control
-    /// limits their unread bytes. Returns `None` if all reserved windows together would exceed three quarters of the quota.
+    /// Reserves `bytes` of the peer's quota of received but unread bytes, to cover a connection's whole receive window. This is for
+    /// connections such as QUIC, whose own flow control limits their unread bytes.
+    ///
+    /// Returns `None` if all reserved windows together would exceed three quarters of the quota. That leaves room for the peer's other
+    /// connections.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<Window> {
         let mut account = self.0.lock();
         if account.windows + bytes > account.limit / 4 * 3 {

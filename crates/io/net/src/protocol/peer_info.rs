@@ -23,8 +23,8 @@ use crate::frame::{Frame, Received};
 use crate::metrics::{Metrics, Peer};
 use crate::peer_map::PeerMap;
 
-/// The protocol version that this node announces. Older peers accept only versions of this form (docs/protocol/wire.md
-/// 2.5).
+/// The protocol version that this node announces. It must look like a Charon version (`vX.Y.Z`, v1.0 or later), because Charon before
+/// v1.11.0-rc2 checks it even for other clients (docs/protocol/wire.md 2.5).
 const SUITE_VERSION: &str = "v1.10.0";
 /// The name of this program in peer information.
 const CLIENT: &str = "phalanx";

@@ -1,5 +1,5 @@
-//! Charon's priority protocol: once an epoch each node sends its priorities to each peer, and gets the peer's in response
-//! (docs/protocol/wire.md 4.8).
+//! Charon's priority protocol (docs/protocol/wire.md 4.8). A node's *priorities* are ranked lists of the versions, protocols and proposal
+//! types that it supports. Once an epoch, each node sends its priorities to each peer, and gets the peer's in response.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

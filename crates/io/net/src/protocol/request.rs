@@ -41,8 +41,11 @@ pub(crate) enum RequestError {
 }
 
 impl RequestError {
-    /// Classifies an error while reading a response. A missing response is not a peer fault: the connection may have closed, a peer that
-    /// does not take part closes the stream, and an unsupported protocol is only rejected when the stream is read.
+    /// Classifies an error while reading a response. A missing response is not a peer fault, because it has innocent causes:
+    ///
+    /// - The connection has closed.
+    /// - The peer chose not to serve the request, and closed the stream.
+    /// - The peer does not support the protocol. Negotiation does not wait for the peer, so this only shows on the first read.
     fn of_response(class: Class, error: FrameError) -> RequestError {
         match error {
             FrameError::Incomplete => stream_error(io::ErrorKind::UnexpectedEof.into()).into(),

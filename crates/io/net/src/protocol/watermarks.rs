@@ -28,7 +28,8 @@ pub enum WatermarkQueryError {
     /// The peer does not speak the protocol.
     #[error("the peer does not support {}", Class::Watermarks.id())]
     Unsupported,
-    /// The peer is not connected, was too slow, or sent an invalid response, which is reported as a peer fault.
+    /// The query got no valid response. A timeout or an invalid response is also reported as a peer fault. A connection failure is not, and
+    /// neither is having too many queries pending.
     #[error("the peer did not respond")]
     Failed,
 }

@@ -1,8 +1,9 @@
-//! Opens and accepts subprotocol streams (docs/protocol/lanes.md). Each stream starts with the names of its subprotocol and protocol, and
-//! the peer responds with one status byte.
+//! Opens and accepts subprotocol streams (docs/protocol/lanes.md). A subprotocol is a named group of stream protocols, such as those of one
+//! key ceremony, that shares the node's connections.
 //!
-//! All subprotocols share one libp2p protocol. With a separate one for each subprotocol and protocol, identify would announce them all, and
-//! a few subprotocols would push its message over the peers' size limit.
+//! libp2p negotiates the same protocol ID, `PROTOCOL`, for all these streams. The opener then sends the subprotocol's name and the stream
+//! protocol that it wants, and the peer responds with one status byte. With a libp2p ID for each combination, identify would announce them
+//! all, and a few subprotocols would push its message over the peers' size limit.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,7 +32,7 @@ const SLOTS_PER_SUBPROTOCOL: usize = 48;
 /// Maximum inbound streams per peer across all subprotocols. Together with the duty streams, this stays below a QUIC connection's limit of
 /// 256.
 const SLOTS_PER_PEER: usize = 104;
-/// Maximum outbound streams per side channel and peer that the peer has not yet accepted or rejected.
+/// Maximum number of outbound streams that are waiting for the peer to accept or reject them, per subprotocol and peer.
 const OPENING: usize = 16;
 
 /// The open subprotocols of a host. Clones share them.

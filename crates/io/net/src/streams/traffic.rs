@@ -16,8 +16,10 @@ pub(crate) struct Arrivals {
     pub(crate) newest_stream: Instant,
 }
 
-/// For each connection that has received messages since the swarm driver last polled, when the latest one arrived and when the newest
-/// stream that carried one was opened.
+/// Records which connections have received messages since the swarm driver last polled.
+///
+/// Each entry has two times. The arrival of the latest message shows whether the connection needs pings. The opening of the newest stream
+/// that carried a message shows which connection the peer currently sends on.
 #[derive(Clone, Default)]
 pub(crate) struct Traffic(Arc<Mutex<BTreeMap<ConnectionId, Arrivals>>>);
 

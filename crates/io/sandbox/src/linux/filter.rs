@@ -1,7 +1,8 @@
-//! The seccomp filter. It allows the system calls that a node needs, and traps the rest to the signal handler.
+//! The seccomp filter. It allows the system calls that a node needs, and traps the rest to the `SIGSYS` handler. The handler forwards file
+//! operations to the broker, and makes most other calls fail. Starting a process is forbidden.
 //!
-//! Before Linux 7.1, Landlock restricts only some of the following: `truncate`, `chmod`, `chown`, named Unix sockets and signals. So the
-//! filter traps all of them. Starting a process is forbidden.
+//! The filter also traps `truncate`, `chmod`, `chown`, connections to named Unix sockets, and signals to other processes. It does so on
+//! every kernel, because Landlock restricts only some of these before Linux 7.1.
 
 use std::collections::BTreeMap;
 use std::io;

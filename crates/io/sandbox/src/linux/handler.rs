@@ -248,8 +248,11 @@ fn placeholder_socket(kind: usize) -> Result<OwnedFd, Errno> {
     Ok(socket)
 }
 
-/// Emulates a `connect` that the filter has trapped. The filter traps every address that is longer than an IP socket address. So `address`
-/// is either the path of a Unix socket, or an IP address followed by unused bytes.
+/// Emulates a `connect` that the filter has trapped. Seccomp cannot read the address, so the filter catches Unix socket paths by trapping
+/// every address that is longer than an IP socket address.
+///
+/// For a Unix socket, the broker connects, and its connection replaces `socket`. Any other address is treated as an IP address followed by
+/// unused bytes, and is connected directly.
 fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     let (family, path) = address.split_first_chunk().ok_or(Errno::INVAL)?;
     if c_int::from(libc::sa_family_t::from_ne_bytes(*family)) != libc::AF_UNIX {

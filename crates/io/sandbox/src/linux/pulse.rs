@@ -16,9 +16,10 @@ use std::time::Duration;
 /// How often the parent has to call [`send_pulse`].
 pub const PULSE: Duration = Duration::from_secs(1);
 
-/// The process suspends itself after this many missed heartbeats in a row. The heartbeat (the *pulse*) comes from the parent process.
+/// After this many missed heartbeats (*pulses*) in a row, the process assumes that its parent is suspended, and suspends itself too. The
+/// parent's next pulse resumes it.
 ///
-/// The code counts timeouts, not elapsed time, so a long suspension of the whole machine counts as only one miss.
+/// The code counts timeouts, not elapsed time, so a long sleep of the whole machine counts as only one miss.
 const MAX_MISSED_PULSES: usize = 3;
 
 /// Returns the signal set that contains only `SIGCONT`.
@@ -47,8 +48,11 @@ pub fn send_pulse(child: u32) {
     unsafe { libc::kill(child.cast_signed(), libc::SIGCONT) };
 }
 
-/// Starts a thread that waits for the *pulse*, a `SIGCONT` that the parent process sends regularly. Whenever the pulse stops, the thread
-/// suspends this process. This process must be [detached](super::detach).
+/// Starts a thread that suspends this process while its parent is suspended, for example by Ctrl-Z. Otherwise this process would still
+/// appear healthy.
+///
+/// The parent regularly sends `SIGCONT`, called the *pulse*. The thread suspends the process when the pulse stops, and the next pulse
+/// resumes it. Call this after the process has been [detached](super::detach) from its terminal.
 ///
 /// # Errors
 /// The thread cannot be started.

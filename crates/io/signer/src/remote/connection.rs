@@ -31,8 +31,8 @@ pub(super) struct Connection {
     /// The modification times of the certificate files from which `http` was built.
     files_changed: RwLock<Changes>,
     places: Semaphore,
-    /// Limits the concurrent requests that open a new connection instead of reusing a pooled one, as retries do. This semaphore is separate
-    /// from `places`, so that retries can proceed when stuck requests hold all of those permits.
+    /// Limits the concurrent requests that bypass the connection pool. Retries do that, to get a fresh connection. Pooled requests are
+    /// limited by `places` instead, so retries can proceed even if stuck requests hold all of its permits.
     places_for_new: Semaphore,
 }
 

@@ -121,8 +121,8 @@ struct SyncCommitteeMessage {
 }
 
 impl<'a> Request<'a> {
-    /// Builds the request for a message, or returns `None` if this release cannot have it signed remotely. Deposits and registrations need
-    /// no `spec`.
+    /// Builds the request for a message. Returns `None` if this release cannot have the message signed remotely, or if `spec` is needed but
+    /// missing. Only deposits and registrations need no `spec`.
     pub(super) fn new(message: &'a OrderedMessage, spec: Option<&Spec>) -> Option<Request<'a>> {
         let (content, domain) = match message.message() {
             Message::Duty(Signed::BuilderRequest(request)) => {

@@ -18,8 +18,10 @@ use tokio::time::{Instant, sleep};
 /// The name of this module in log filters and in the JSON log.
 const LOG_TARGET: &str = "signer::signers::pursuit";
 
-/// A request is hedged after this long, unless the signer's last signature took nearly as long. From Gloas on, a block must be ready within
-/// three seconds.
+/// How long to wait for a signer before sending a hedged request. It is short because, from Gloas on, a block must be ready within three
+/// seconds.
+///
+/// A slow signer counts as overdue only after 1.5 times the latency of its last signature, if that is longer.
 const HEDGE_AFTER: Duration = Duration::from_millis(500);
 
 const BACKOFF: Backoff = Backoff::between_ms(100, 4_000);
@@ -28,7 +30,7 @@ const BACKOFF: Backoff = Backoff::between_ms(100, 4_000);
 /// its slot ends.
 const BLOCK_BACKOFF: Backoff = Backoff::between_ms(100, 300);
 
-/// How long a signer is tried last after a failure.
+/// How long a signer stays at the end of the list of signers to try, after it has failed.
 pub(super) const REST: Duration = Duration::from_secs(30);
 
 /// A signer, together with its health as observed from recent requests.

@@ -80,8 +80,10 @@ impl fmt::Display for Gas {
     }
 }
 
-/// Parses a quantity into its smallest unit, or returns `None` if that needs rounding. A single comma could be a decimal separator, so
-/// commas only group digits if there are at least two.
+/// Parses a quantity into its smallest unit, or returns `None` if it is invalid or needs rounding.
+///
+/// Commas may group thousands, as in `1,000,000`. A number with only one comma, such as `1,000`, is rejected, because that comma could be a
+/// decimal separator.
 fn exact(text: &str, units: &Units) -> Option<u64> {
     let text = bare(text).to_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));

@@ -50,8 +50,11 @@ pub(super) struct CheckedChange {
     /// Notes on the consequences of the change.
     notes: Vec<String>,
     warnings: Vec<String>,
-    /// Whether the change lets someone reconstruct the validators' full private keys. That is the case if the threshold drops to 1, or if a
-    /// group that is not meant to control the validators keeps enough old key shares.
+    /// Whether the change lets someone reconstruct the validators' full private keys. There are three such cases:
+    ///
+    /// - The threshold drops to 1.
+    /// - The departing operators together hold enough old key shares to reach the old threshold.
+    /// - The threshold rises from 1, so each old share is still a full key.
     exposes_whole_keys: bool,
     /// The signer for registrations or exits, if the change needs such signatures.
     signer: Option<ShareSigner>,

@@ -48,8 +48,8 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
 /// Computes the verification codes for open suggestions that add an operator. Operators compare such a code to confirm who is joining.
 /// `entries` must be sorted oldest first.
 ///
-/// Only each author's newest one gets a code, since `phalanx suggest` invites one operator at a time. A code takes a third of a second, so
-/// a peer could otherwise slow this command down with dozens of suggestions.
+/// Only the newest such suggestion from each author gets a code, since `phalanx suggest` invites one operator at a time. Computing a code
+/// takes a third of a second, so a peer could otherwise slow this command down with dozens of suggestions.
 fn numbers(lock: &Lock, entries: &[&Entry]) -> BTreeMap<Id, String> {
     let mut newest = BTreeMap::new();
     for entry in entries {

@@ -27,7 +27,7 @@ const LIDO_DIRECTORY: &str = "lido";
 /// The audience of the deposit advice, which determines its wording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) enum Reader {
-    /// The operator who makes the deposits for a cluster run with `phalanx up`.
+    /// The operator who created the cluster with `phalanx up`. The advice tells this operator to make the deposits.
     Creator,
     /// An operator who joined by invitation, using `phalanx up`. The cluster's creator makes the deposits, so this operator must not
     /// deposit.
@@ -250,7 +250,8 @@ fn problems_text(problems: &[String]) -> Option<String> {
     ))
 }
 
-/// Returns the instructions to print when the only problem is that the cluster lock is missing a valid deposit.
+/// Returns the instructions to print when the only problem is that the cluster lock does not contain valid deposit data for a validator
+/// that needs a deposit.
 fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
     let advice = &split.own;
     let allowed = if advice.needs_payment() {

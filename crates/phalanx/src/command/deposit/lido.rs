@@ -1,4 +1,5 @@
-//! Removes validators that withdraw to a Lido vault from the deposit advice, so that nobody is advised to fund them.
+//! Removes validators that withdraw to a Lido vault from the deposit instructions shown to the operator. Lido makes the deposits for its
+//! validators, so the operator must not be told to fund them.
 
 use std::collections::BTreeMap;
 

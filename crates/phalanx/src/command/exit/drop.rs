@@ -127,7 +127,9 @@ fn named(
 }
 
 /// Revokes this operator's approval of each suggestion that would sign an exit for one of `keys`, including suggestions for exit files.
-/// This only works while the node has not released its signatures. Returns one line of output per revoked approval.
+/// Returns one line of output per revoked approval.
+///
+/// A suggestion is skipped if it has ended, or if the node has already sent its partial signatures to its peers.
 fn take_back_approvals(stored: &mut StoredPool, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
     let _claim = stored.claim(unix_now())?;
     let is_approved = |entry: &&reconfiguration::Entry| {

@@ -81,7 +81,11 @@ fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
 
 /// Rejects a gas limit change that would revert a validator's fee recipient to an old address.
 ///
-/// Such a change copies each fee recipient from an existing registration. `as_of` holds the timestamps of those registrations.
+/// A registration holds both values, so a gas limit change copies the fee recipient from an existing registration, which may be outdated.
+/// `as_of` has the timestamps of the copied registrations. The change is rejected in two cases:
+///
+/// - `holding`, the registrations in this node's files, has a newer one with a different fee recipient.
+/// - `paid`, the running node's record, shows a different fee recipient that is missing from those files.
 pub(super) fn require_kept_recipients(
     messages: &[ValidatorRegistration],
     as_of: &BTreeMap<PublicKeyBytes, u64>,

@@ -45,11 +45,13 @@ impl Holding {
         self.registrations.get(&GroupKey(registration.pubkey))
     }
 
-    /// Returns the validators whose fee recipient at the running node differs from what the lock and the overrides file `self.file`
-    /// specify. A mismatch means that the node reads a different overrides file. `paid` is the node's latest record of the fee recipients
-    /// that it uses.
+    /// Finds fee recipient changes that the running node has applied, but that are missing from the lock and from the overrides file
+    /// `self.file`. This happens if the node reads a different overrides file.
     ///
-    /// If `self.file` is newer than `paid`, the validators listed in the file are skipped, because the node may not have read it yet.
+    /// `paid` is the node's latest record of the fee recipients that it uses. Returns each affected validator with its address from `paid`.
+    ///
+    /// If `self.file` was modified after `paid` was recorded, the node may not have reloaded it yet. The validators in the file are then
+    /// skipped.
     pub(super) fn missing_changes(&self, paid: &LastPaid) -> BTreeMap<GroupKey, Address> {
         let is_newer = std::fs::metadata(&self.file).and_then(|file| file.modified()).ok() > paid.noted;
         let is_missing = |(key, address): &(GroupKey, Address)| {

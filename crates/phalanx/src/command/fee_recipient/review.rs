@@ -1,4 +1,5 @@
-//! Builds and checks a registration change before this node's shares sign it, either for a file or for a suggestion.
+//! Builds new validator registrations that change the fee recipient or gas limit, and checks them before this node's key shares sign them.
+//! This is used both when the signatures are written to a file, and when the change is suggested to the other operators.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +22,9 @@ use crate::arguments::values::GAS_LIMITS;
 #[derive(Default)]
 pub(in crate::command) struct Change {
     pub(in crate::command) messages: Vec<ValidatorRegistration>,
-    /// Set when only the gas limit changes. Such a change copies each validator's fee recipient from an existing registration, and this map
-    /// holds that registration's timestamp.
+    /// For a change of only the gas limit, the timestamp of the registration that each validator's fee recipient was copied from. A node
+    /// with a newer registration can then detect that the change would revert the fee recipient. Empty if the change sets the fee
+    /// recipient.
     pub(in crate::command) fee_recipients_as_of: BTreeMap<PublicKeyBytes, u64>,
 }
 
@@ -91,8 +93,10 @@ impl<'a> Fees<'a> {
         Ok(change)
     }
 
-    /// Reviews a change to the registrations, and rejects it if it must not be signed. `names_address` is true if this operator typed the
-    /// new fee recipient. The address is then taken as intended, even if the change goes back to an earlier fee recipient.
+    /// Reviews a change to the registrations, and rejects it if it must not be signed.
+    ///
+    /// The review warns if the change goes back to an earlier fee recipient, since that may be a mistake. Set `names_address` if this
+    /// operator typed the new fee recipient, which skips that warning.
     pub(in crate::command) fn review(&self, change: &Change, names_address: bool) -> anyhow::Result<Review> {
         let Fees { lock, holding, paid } = self;
         let messages = &change.messages;

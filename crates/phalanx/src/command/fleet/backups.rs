@@ -36,7 +36,8 @@ struct FleetFile {
     format: u64,
     /// The text of `fleet.toml`.
     settings: String,
-    /// Every cluster in the fleet, with its number in the fleet's port list.
+    /// Every cluster in the fleet, by name. The value is the number of its assigned set of ports, counted from 1, or `None` if it has no
+    /// ports assigned.
     clusters: BTreeMap<String, Option<u16>>,
 }
 

@@ -105,8 +105,10 @@ struct EarlierWork<'a> {
 }
 
 impl<'a> EarlierWork<'a> {
-    /// Sorts the cluster `name` by the state of the requested change, which `draft` describes. If this operator still has to approve the
-    /// change, returns it. Otherwise records the cluster as already changed, or as waiting for other operators.
+    /// Handles the requested change for the cluster `name`. `draft` describes how far that change has got.
+    ///
+    /// If this operator still has to approve the change, returns its suggestion as the only element. Otherwise returns an empty list, and
+    /// records the cluster as already changed, or as waiting for other operators.
     fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
             Draft::Approve(suggestion) if changes::keeps_the_builders(&suggestion) => self.changed.push(name),

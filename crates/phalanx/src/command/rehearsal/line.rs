@@ -9,8 +9,8 @@ use error_help::Explanation;
 use super::relays;
 use crate::errors::Help;
 
-/// The commands that a rehearsal forbids, because they create keys or start a service. Keys would be deleted with the rehearsal, and
-/// services bind real ports.
+/// The commands that are forbidden in a rehearsal, which is a temporary practice cluster. Some create keys, which would be lost when the
+/// rehearsal is deleted. The others start a service, which would bind real ports.
 const OUTSIDE: [&[&str]; 9] = [
     &["up"],
     &["run"],
@@ -23,7 +23,8 @@ const OUTSIDE: [&[&str]; 9] = [
     &["rehearsal", "chain"],
 ];
 
-/// The validator stages that the user can wait for, because they are reached without any action.
+/// The stages of a validator's lifecycle that `wait` accepts at the rehearsal prompt. A validator reaches these as time passes, without
+/// further action from the user.
 const AWAITED: [Stage; 5] =
     [Stage::Activating, Stage::Active, Stage::Exiting, Stage::Exited, Stage::Withdrawn];
 

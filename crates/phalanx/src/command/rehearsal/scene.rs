@@ -108,7 +108,9 @@ impl Scene {
     }
 
     /// Returns the position in `machines` of the operator with this number. Cluster changes renumber operators, so each machine's number is
-    /// read from its own lock. A replaced operator keeps its number until its node has left.
+    /// read from its own lock.
+    ///
+    /// A replaced operator keeps its number until its node has left, so two machines can match. The first one in `machines` is returned.
     pub(super) fn find(&self, operator: u8) -> anyhow::Result<usize> {
         let is_it = |machine: &Machine| {
             machine.membership().is_some_and(|(_, stored)| stored.pool.me().0 == operator)

@@ -1,4 +1,7 @@
-//! `phalanx slashing resume`: the operator confirms that no new key shares exist, so the node may keep signing with its current ones.
+//! `phalanx slashing resume`: lets a node keep signing with its current key shares after a failed cluster change or a restore from backup.
+//!
+//! In both cases, a resharing may have replaced those shares, and signing with them could get the validators slashed. So the operator has
+//! to confirm that no newer shares exist. With `--slashed`, the command instead resumes signing after a slashing.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -73,10 +76,13 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Restores an archived cluster lock that adds validators, so that the node can switch to it. Returns true if a lock was restored. The node
-/// archived that lock on receiving proof that its key shares were replaced, but the operator has declared the proof false.
+/// Restores an archived cluster lock, so that the node can switch to it. Returns true if a lock was restored.
 ///
-/// This must be the command's last step. Once the lock is restored, rerunning the command would not cancel the expiry of the key shares.
+/// Such a lock comes from a pending change that adds validators. The node archived it on receiving proof that its key shares were replaced.
+/// The operator has now declared that proof false.
+///
+/// This must be the command's last step. With the lock restored, a rerun would see a pending change, and would no longer remove the limit
+/// on the key shares' last signing epoch.
 fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     // Only a node with an archive needs its lock file for this command.
@@ -122,11 +128,14 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(pool.entries().iter().any(is_given_up))
 }
 
-/// Handles a cluster change that this node abandoned, but that other operators report as completed. If the operator confirms, marks those
-/// signed reports as void, so that they do not prove that the cluster lock was replaced.
+/// Handles a cluster change that this node abandoned, but that other operators report as completed.
 ///
-/// A malicious peer can add the last required report long after the others have abandoned the change. That must not stop their nodes
+/// Enough signed reports normally prove that the cluster lock was replaced, which stops this node's key shares from signing. A malicious
+/// peer could send the report that completes this proof long after the others abandoned the change. That must not stop their nodes
 /// permanently.
+///
+/// So this asks the operator to check with the others that the cluster still uses the old shares. If the operator confirms, the reports are
+/// marked as void.
 fn void_abandoned_replacement(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
     let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
@@ -219,11 +228,10 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Returns true if the node is waiting only because it was restored from a backup, and not because of an unfinished cluster change. No
-/// change is unfinished in these two cases:
+/// Returns true if the node is waiting only because it was restored from a backup, and has no unfinished cluster change.
 ///
-/// - The node has not started a change, and its ledger sets no last signing epoch for the key shares.
-/// - The node already has the new cluster lock, and its ledger sets that last epoch.
+/// During a change, the ledger records a last signing epoch for the old key shares. If it has one, the change is finished once the node has
+/// the new cluster lock. If it has none, the node must not have started a change.
 fn waits_only_after_restore(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     let lock_rotation = LockRotation::of(&node.data());

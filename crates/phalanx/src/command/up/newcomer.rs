@@ -81,10 +81,12 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
     )?
 }
 
-/// Saves two facts for a node that joins a running cluster: when its key shares start signing, and who already holds signed exits for the
-/// validators.
+/// Saves two facts for a node that joins a running cluster:
 ///
-/// Call this before the ceremony's output is moved into the data directory. Until then, it can be repeated after a crash.
+/// - When its key shares start signing.
+/// - Who may already hold exit signatures for the validators, since those stay valid after the change.
+///
+/// Call this before the ceremony's output is moved into the data directory. Before that move, the call is safe to repeat after a crash.
 pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<()> {
     let output = place.output();
     if place.setup().join(names::NEWCOMER).exists()

@@ -36,8 +36,10 @@ impl Consent {
         }
     }
 
-    /// Returns true if the operator has consented in advance to any set of nodes. That is the case if one owner runs all machines, or if
-    /// the operator confirmed only the cluster parameters. `params` is the hash of those parameters.
+    /// Returns true if the operator's advance consent does not depend on which nodes join. `params` is the hash of the cluster parameters,
+    /// which do not include the nodes.
+    ///
+    /// That is the case if `--accept-terms` was given that hash, or if one owner runs all machines and so trusts every node.
     fn accepts_any_nodes(&self, params: &str) -> bool {
         match self {
             Consent::Prompt => false,
@@ -185,9 +187,11 @@ pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Recei
     receiver
 }
 
-/// Returns whether the operator accepts the cluster configuration, based on the flags or a prompt. `names` are the values that
-/// `--accept-terms` may match: any configuration hashes, then the verification code. Returns `None` if that flag matches none of them, or
-/// if there is nobody to prompt.
+/// Returns whether the operator accepts the cluster configuration, based on the flags or a prompt. `Some(false)` means that the operator
+/// typed "no". Returns `None` if `--accept-terms` does not match, or if the prompt gets no answer.
+///
+/// `names` are the values that `--accept-terms` may match: configuration hashes and the verification code. The code must be last, because
+/// the last name is suggested for that flag when there is nobody to prompt.
 fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     match consent {
         Consent::OwnMachines => return Some(true),

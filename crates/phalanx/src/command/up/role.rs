@@ -35,7 +35,9 @@ impl Part {
     /// Returns this operator's role in `phalanx up`: creating a cluster, being invited to a new one, or joining a running one. Resumes the
     /// setup saved on disk, or starts a new one from `arguments`.
     ///
-    /// The callback `drop_journal` must delete an invited operator's saved key ceremony progress, if that holds no key material.
+    /// `drop_journal` is called if an invited operator has already confirmed the cluster, and then gets a new invitation with different
+    /// parameters. It must delete the saved key ceremony progress, but only if that holds no key material. If it fails, the old invitation
+    /// stays.
     pub(super) fn take(
         arguments: &Up,
         place: &Place,

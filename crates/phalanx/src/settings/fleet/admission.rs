@@ -15,8 +15,10 @@ impl Member {
         own_addresses(&self.directory, &["p2p-tcp-address"])
     }
 
-    /// Returns the fleet's port sets that contain a port which this node has configured for itself. Each cluster number in a fleet maps to
-    /// one set of three ports: P2P, monitoring and validator API.
+    /// Returns the port sets that overlap with the ports in this node's own settings.
+    ///
+    /// A fleet runs nodes of several clusters on one machine. It assigns each a numbered set of three ports: P2P, monitoring and validator
+    /// API.
     fn own_ports(&self) -> Vec<Ports> {
         let flags = ["p2p-tcp-address", "p2p-udp-address", "monitoring-address", "validator-api-address"];
         own_addresses(&self.directory, &flags)
@@ -33,9 +35,12 @@ impl Fleet {
         self.admit_preferring(name, None)
     }
 
-    /// Returns a cluster's ports, assigning and saving them if the cluster is new to the fleet. A new cluster gets the first ports that no
-    /// other cluster has taken, in this order: those in its node's own settings, `previous` (the ports it had on another machine), then any
-    /// that are free on this machine.
+    /// Returns a cluster's ports, assigning and saving them if the cluster is new to the fleet. A new cluster never gets ports that another
+    /// cluster has taken. In order of preference, it gets:
+    ///
+    /// 1. The ports in its node's own settings.
+    /// 2. `previous`, the ports that it had on another machine.
+    /// 3. The lowest-numbered set that is free on this machine.
     pub(crate) fn admit_preferring(&self, name: &str, previous: Option<Ports>) -> anyhow::Result<Ports> {
         let _claim = self.claim()?;
         let mut all = self.ports()?;

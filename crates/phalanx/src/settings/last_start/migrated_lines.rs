@@ -27,12 +27,16 @@ const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
 /// `--validator-api-address` cancels `no-validator-api`, and `--confine=false` cancels `require-confinement`.
 const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
 
-/// A setting that the upgrade from 0.7.0 wrote into `phalanx.toml`. It applies only if the settings that it depends on are unchanged, so it
-/// is held back until all sources have been read.
+/// A setting that the upgrade from 0.7.0 wrote into `phalanx.toml`. It applies only if related settings have not changed since the upgrade.
+/// For example, beacon node headers apply only to the same beacon nodes. So it is held back until all flags, variables and config files
+/// have been read.
 pub(in crate::settings) struct Deferred {
     pub(super) setting: Setting,
-    /// The checksums in the comment at the end of the setting's line in `phalanx.toml`. They reveal whether the value, or a setting that it
-    /// depends on, has changed since the upgrade. `None` if the setting is `beacon-node-headers` and the operator has edited it.
+    /// The checksums from the comment at the end of the setting's line in `phalanx.toml`. They show whether the value, or a setting that it
+    /// depends on, has changed since the upgrade from 0.7.0.
+    ///
+    /// `None` for a `beacon-node-headers` line that the operator has edited. Other edited lines become ordinary settings, but headers stay
+    /// tied to their beacon nodes, because the edit may just be a new API key.
     checksums: Option<String>,
 }
 
@@ -53,8 +57,10 @@ impl Line<'_> {
 }
 
 impl Settings {
-    /// Formats a flag that release 0.7.0 remembered as a line for `phalanx.toml`. A trailing comment holds checksums of the value and of
-    /// the settings that it depends on, so that later changes to either can be detected.
+    /// Returns the `phalanx.toml` line for a migrated flag, which is one that release 0.7.0 saved and reused between starts.
+    ///
+    /// A trailing comment holds checksums of the value and of the settings that it depends on, so that later changes to either can be
+    /// detected.
     pub(super) fn migrated_line(&self, name: &str, value: &str) -> String {
         let mut checksums = vec![checksum(name, value)];
         checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
@@ -62,8 +68,10 @@ impl Settings {
         format!("{name} = {}{MARK}{}\n", quoted(value), checksums.join(" "))
     }
 
-    /// Moves the conditional settings from `settings` to `self.deferred`, until all sources have been read. A setting is conditional if the
-    /// upgrade from 0.7.0 wrote it into the config file at `path`, and it stops applying when another setting changes.
+    /// Moves the conditional settings from `settings` to `self.deferred`, where they wait until all other sources have been read.
+    ///
+    /// The upgrade from 0.7.0 wrote that release's saved flags into the config file at `path`. Such a line is conditional if another
+    /// setting can cancel it. For example, beacon node headers stop applying when the beacon nodes change.
     pub(in crate::settings) fn defer_migrated_lines(&mut self, path: &Path, settings: &mut Vec<Setting>) {
         let text = file::read(path).unwrap_or_default();
         let lines: Vec<Line> =
@@ -83,11 +91,13 @@ impl Settings {
         }
     }
 
-    /// Applies the settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, and that `defer_migrated_lines` set aside until the
-    /// other sources were read. Skips a setting with a warning if one that it depends on has changed, or if the command line contradicts
-    /// it.
+    /// Applies the settings that the upgrade from 0.7.0 wrote into `phalanx.toml`, and that `defer_migrated_lines` held back. Call this
+    /// after the flags, variables and config files have been read.
     ///
-    /// The migrated beacon node list is never applied. It only records which servers may receive `beacon-node-headers`.
+    /// A setting is skipped with a warning if the command line contradicts it, or if a related setting has changed since the upgrade. For
+    /// example, `beacon-node-headers` is skipped if the beacon nodes have changed.
+    ///
+    /// The migrated beacon node list is only there for that comparison, and is never applied.
     pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {
         let mut lines = std::mem::take(&mut self.deferred);
         lines.sort_by_key(|line| {
@@ -130,11 +140,11 @@ impl Settings {
         dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has since changed"))
     }
 
-    /// Returns true if the command line clears this setting with an empty value. Release 0.7.0 then forgot the setting permanently, so the
-    /// line that the upgrade wrote into `phalanx.toml` can be commented out.
+    /// Returns true if the command line clears this setting with an empty value. In release 0.7.0, that deleted the saved value for good.
+    /// So the line that the upgrade wrote into `phalanx.toml` can be commented out.
     ///
-    /// A flag with any other value must leave that line in place. Without the line, removing the flag later could start the node with no
-    /// client CA, or with another slashing DB.
+    /// Any other value only overrides the line, which must stay so that it applies again when the flag is removed. Otherwise the node could
+    /// later start with no client CA, or with the wrong slashing DB.
     fn is_cleared(&self, name: &str) -> bool {
         // For some flags, such as `--graffiti`, the empty string is an ordinary value.
         let is_given_as_empty = self.get(name).is_some_and(|setting| setting.origin == Origin::Flag)

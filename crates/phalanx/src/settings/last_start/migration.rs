@@ -86,8 +86,8 @@ impl Settings {
         kept.keys().filter(|name| !dropped.contains(&name.as_str())).cloned().collect()
     }
 
-    /// Returns the flags that must not be reused because a flag on the current command line contradicts them. This applies to the flags
-    /// that release 0.7.0 remembered from earlier starts.
+    /// Returns the flags saved by release 0.7.0 that must not apply to this start, because the command line contradicts them.
+    /// `--validator-api-address` contradicts `no-validator-api`, and `--confine=false` contradicts `require-confinement`.
     pub(super) fn contradicted_flags(&self) -> Vec<&'static str> {
         let typed = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
         let mut contradicted = Vec::new();
@@ -127,8 +127,11 @@ impl Settings {
         ))
     }
 
-    /// Carries the list of flags that still await migration from 0.7.0 over into `start`, the new content of `last-start.toml`. Only the
-    /// flags that this start took from the old file are kept. The first start that sets a beacon node will move them into `phalanx.toml`.
+    /// Records in `start`, the new content of `last-start.toml`, which flags saved by 0.7.0 have not been migrated yet. Only flags whose
+    /// saved value is still in use are listed.
+    ///
+    /// While no beacon node is set, these flags are reused from `last-start.toml` anyway. Once `phalanx up` runs with a beacon node set, it
+    /// would drop them, so it moves them into `phalanx.toml` then.
     pub(super) fn postpone_migration(&self, start: &mut LastStart) {
         let Legacy { flags, own_file, .. } = &self.last_start.legacy;
         let is_reused = |name: &&String| {
@@ -143,7 +146,11 @@ impl Settings {
         }
     }
 
-    /// Moves the flags kept by 0.7.0 from `start` to the node's `phalanx.toml`. Flags that cannot be moved are recorded in `start`.
+    /// Moves the flags that release 0.7.0 saved between starts into the node's `phalanx.toml`, and removes them from `start`, the new
+    /// content of `last-start.toml`.
+    ///
+    /// A flag cannot be moved if `phalanx.toml` has conflicting settings or cannot be updated. It then stays in `start`, marked so that the
+    /// next start tries again.
     pub(super) fn migrate(&self, start: &mut LastStart, directory: &Path) {
         let mut flags = start.values.clone();
         flags.retain(|name, _| self.unmigrated.contains(name));

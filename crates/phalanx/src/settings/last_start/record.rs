@@ -145,8 +145,9 @@ impl Legacy {
     }
 }
 
-/// Adds `flags` to the text of a `last-start.toml`, except for those that it already sets. The added flags are marked as remembered by
-/// release 0.7.0 and not yet migrated into `phalanx.toml`. Returns `None` if the text is invalid.
+/// Adds `flags` to the text of a `last-start.toml`, except for those that it already sets. Returns `None` if the text is invalid.
+///
+/// The added flags are marked as saved by release 0.7.0, so that a later `phalanx up` can migrate them into `phalanx.toml`.
 pub(in crate::settings) fn with_unmigrated_flags(
     text: &str,
     flags: &BTreeMap<String, String>,

@@ -23,12 +23,15 @@ use crate::{Error, pace};
 
 /// The number of slots to wait before tallying a slot's duties. This gives an aggregate two blocks in which to be included.
 pub(super) const LAG: u64 = 2;
-/// The base time between starting the nodes and genesis, on the reference machine. Half a second per node is added.
+/// The base time between starting the nodes and genesis. Half a second per node is added. This suits the two-CPU reference machine of the
+/// benchmark in `pace.rs`, and is scaled up on slower machines.
 const HEADSTART_SECONDS: u64 = 8;
 /// Extra time before genesis if the nodes must find each other through a relay, or if some run another client.
 const HEADSTART_DISCOVERY_SECONDS: u64 = 22;
-/// Extra time before genesis if a beacon node is faulty from the start. On its first start, a node waits four seconds for the chain
-/// configuration from its primary beacon node. It then waits another two seconds before it treats that beacon node as down.
+/// Extra time before genesis if a beacon node is faulty from the start.
+///
+/// On its first start, a Phalanx node waits four seconds for its primary beacon node's chain configuration, and two more before treating it
+/// as down. This value covers those six seconds with a margin.
 const HEADSTART_PAST_FAULT_SECONDS: u64 = 12;
 /// The number of network round trips to allow at startup, with a margin, for the nodes to connect and query each other's ledgers.
 const HEADSTART_ROUND_TRIPS: u64 = 30;

@@ -225,7 +225,8 @@ impl Nodes {
         self.nodes[node].start()
     }
 
-    /// Switches a node between the external program and this one. A running node is killed and restarted immediately.
+    /// Switches a node between this Phalanx build and the second program configured for it, such as Charon or another build. A running node
+    /// is killed and restarted immediately.
     pub(super) async fn switch(&mut self, node: usize) -> Result<(), Error> {
         let was_running = self.nodes[node].child.is_some();
         self.kill(node).await;

@@ -382,8 +382,10 @@ impl Options {
     /// Returns the shortest slot duration that works with the scheduled outages.
     ///
     /// Each consensus leader that is down costs a fixed round timeout: one second, or 1.5 seconds for a proposal. These timeouts must fit
-    /// into a third of a slot, or a quarter in Gloas. A later block makes the sync committee see different heads. Aggregates and sync
-    /// contributions also get a third or a quarter, and only the next block can include them.
+    /// into a third of a slot, or a quarter in Gloas, for two reasons:
+    ///
+    /// - If a block takes longer than that, the sync committee sees different heads.
+    /// - Aggregates and sync contributions have only that long before the next block, the only one that can include them.
     ///
     /// A run with simulated network delays (`distance`) is exempt, because it measures whether its slots are long enough.
     fn shortest_slot_ms(&self) -> u64 {

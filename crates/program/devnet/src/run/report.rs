@@ -56,7 +56,8 @@ pub struct Report {
     /// The directory with the cluster's files, if they were kept.
     pub directory: Option<PathBuf>,
     pub(super) overload: Option<Overload>,
-    /// Latency and traffic measurements. Only present if the run used `distance` options.
+    /// Latency and traffic measurements. Only present if the run simulated network or beacon node conditions, such as delays or limited
+    /// bandwidth (see `Distance`).
     pub(super) timing: Option<Timing>,
     /// The load on the beacon nodes. Only present on the embedded chain.
     pub(super) load: Option<Load>,

@@ -43,7 +43,7 @@ pub struct Missed {
 pub struct Blocks {
     /// The number of blinded blocks, which came from a builder.
     pub blinded: u64,
-    /// The number of full blocks, which a beacon node built.
+    /// The number of unblinded blocks, which a beacon node built locally.
     pub full: u64,
     /// The total number of blobs in the cluster's blocks.
     pub blobs: u64,

@@ -39,8 +39,10 @@ pub(super) struct Moments {
 }
 
 impl Timing {
-    /// Adds one slot's measurements. `running` lists the nodes that were up. A node has the head as soon as any of its beacon nodes can
-    /// serve it.
+    /// Adds one slot's measurements. `running` lists the nodes that were up.
+    ///
+    /// Attestation latency is measured from when `quorum` of those nodes have the slot's block, or from when attestations are due, if that
+    /// is earlier. A node has the block as soon as any of its beacon nodes can serve it.
     pub(super) fn add(
         &mut self,
         spec: &Spec,

@@ -15,7 +15,8 @@ pub struct SlotOutcome {
     pub proposal: Option<Proposed>,
     /// When the first beacon node had built a block, nanoseconds after the slot's start.
     pub built_ns: Option<i64>,
-    /// The number of the beacon node that built the block. For a builder's block, this is the lowest-numbered node that served it.
+    /// The number of the mock beacon node that built the block. Several beacon nodes can return the same builder's block, and this is then
+    /// the lowest of their numbers.
     pub built_by: Option<u8>,
     /// Counts of the attestations that disagree with the canonical chain, including rejected ones.
     pub wrong_votes: WrongVotes,

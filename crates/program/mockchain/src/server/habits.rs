@@ -12,8 +12,8 @@ use super::reply::ErrorReply;
 use super::{Api, Served};
 use crate::clients::Habit;
 
-/// The simulated time to compute rewards, in eighths of a slot. `REPLAY_STEPS` is the time to replay a finalized state. Neither is based on
-/// measurements.
+/// How long computing rewards keeps the mock beacon node busy, in eighths of a slot. If the node has to replay a finalized state,
+/// `REPLAY_STEPS` applies instead. Neither value is based on measurements.
 const REWARD_STEPS: i64 = 6;
 const REPLAY_STEPS: i64 = 32;
 

@@ -43,7 +43,8 @@ pub(crate) struct BlockClaims {
     exits: Vec<Option<Claim>>,
     /// The sync aggregate's signature. `None` if it has no signers.
     sync: Option<Claim>,
-    /// The signature of each payload attestation in the block. `None` if its positions do not match the payload committee.
+    /// The signature of each payload attestation in the block. An entry is `None` if the attestation has no signers, or names a position
+    /// that is not in the payload committee.
     payload_votes: Vec<Option<Claim>>,
 }
 

@@ -73,7 +73,8 @@ impl ChainState {
         }
     }
 
-    /// The fee recipient of a validator's block in a slot, if it is still valid.
+    /// Returns the fee recipient that a validator client has prepared for `validator`. Returns `None` if there is none, or if the
+    /// preparation has expired by `slot` (see `PREPARED_EPOCHS`).
     pub(super) fn prepared(&self, validator: ValidatorIndex, slot: Slot) -> Option<Address> {
         let (fee_recipient, said) = self.prepared.get(&validator)?;
         (self.spec.epoch_of(slot).0 <= said.0 + PREPARED_EPOCHS).then_some(*fee_recipient)

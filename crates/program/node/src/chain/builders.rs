@@ -17,7 +17,8 @@ use super::ChainClient;
 /// The builder settings: the local operator's own, and the list that the cluster has agreed on.
 #[derive(Default)]
 pub(crate) struct Builders {
-    /// Whether builder blocks are enabled. This is the operator's choice, unless `follows_peers` lets the peers' settings decide.
+    /// Whether builder blocks are enabled. If the operator has not set `builder-api`, `follows_peers` is true and this value follows the
+    /// majority of the operators.
     pub(crate) are_wanted: AtomicBool,
     /// Whether the operator lets the peers' settings decide if builder blocks are enabled.
     pub(crate) follows_peers: bool,

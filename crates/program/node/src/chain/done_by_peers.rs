@@ -23,10 +23,11 @@ use super::ChainClient;
 const FOREIGN_BLOCK_SHOWN_MS: i64 = 86_400_000;
 
 impl ChainClient {
-    /// Returns a `Published` input for the engine if `head` is the block that the cluster agreed on for a pending proposal. This detects
-    /// that a peer has published the block.
+    /// Detects that a peer has published the cluster's block. Returns a `Published` input for the engine if `head` is the block that the
+    /// cluster agreed on for a pending proposal.
     ///
-    /// Returns `None` from Gloas on, because this node then publishes the block itself.
+    /// This is needed only before Gloas, when publishing is left to the node that holds the payload. From Gloas on, this node publishes the
+    /// block itself, so the result is always `None`.
     pub(crate) fn proposal_in(&self, head: &Head, open: impl FnOnce() -> Vec<OpenDuty>) -> Option<Input> {
         let spec = &self.config.spec;
         if spec.fork_at(spec.epoch_of(head.slot)) >= Fork::Gloas

@@ -96,8 +96,8 @@ impl Findings {
         if is_behind { Some(own.slots_behind) } else { None }
     }
 
-    /// Returns the state of the first responsive endpoint in `positions`. Returns `None` if no endpoint has responded and at least one is
-    /// still being polled for the first time.
+    /// Returns the state of the first responsive endpoint in `positions`. If none is responsive, returns `BeaconNode::Down` once all of
+    /// them have been polled, and `None` until then.
     fn best(&self, positions: &[usize]) -> Option<BeaconNode> {
         let responding = positions.iter().find_map(|at| Some((*at, self.statuses.get(at)?.as_ref()?)));
         let Some((position, status)) = responding else {
@@ -328,10 +328,10 @@ impl ChainClient {
     }
 }
 
-/// Returns the polling interval for a beacon node's peer count, and the one for its client name while that is unknown.
+/// Returns two polling intervals: one for a beacon node's peer count, and one for its client name while that is unknown.
 ///
-/// Both are normally one epoch. On a chain with short slots they are longer, and together add at most one request per epoch. Such a chain
-/// already needs two requests per slot for sync status and attestation data.
+/// Both are normally one epoch. With slots shorter than 12 seconds, they are two and four epochs. Such a chain already needs two requests
+/// per slot for sync status and attestation data, so these polls should add at most one request per epoch.
 fn slow_intervals(slot: Duration, epoch: Duration) -> (Duration, Duration) {
     if slot < 2 * BETWEEN_POLLS { (2 * epoch, 4 * epoch) } else { (epoch, epoch) }
 }

@@ -16,8 +16,8 @@ use tokio::task::spawn_blocking;
 
 use super::ChainClient;
 
-/// The minimum delay before retrying an exit when the beacon node is busy. If that one retry fails too, the exit is resubmitted an epoch
-/// later.
+/// The minimum delay before retrying an exit after a beacon node responded with 429, 502 or 503. There is only one quick retry. If it fails
+/// too, the exit is resubmitted an epoch later.
 const BUSY_DELAY: Duration = Duration::from_millis(250);
 
 type Exits = Vec<(GroupKey, SignedVoluntaryExit)>;

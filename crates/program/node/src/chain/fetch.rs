@@ -112,7 +112,8 @@ impl ChainClient {
         }
     }
 
-    /// Logs a failed fetch. It warns only once per duty, when no beacon node has served that duty.
+    /// Logs a failed request for a duty's data, normally at debug level. Once the duty's requests to all beacon nodes in use have failed,
+    /// logs one warning instead, unless all beacon nodes are already known to be unhealthy.
     fn log_failure(&self, duty: Duty, source: Option<BeaconNodeId>, error: &dyn std::fmt::Display) {
         let ChainConfig { client, spec, clock, .. } = &*self.config;
         let due_ns = spec.slot_start_ns(duty.slot).saturating_add(spec.payload_attestation_due_ns());

@@ -16,8 +16,8 @@ pub(super) struct FetchLog(BTreeMap<Duty, Fetches>);
 struct Fetches {
     /// The latest error from each beacon node. The key `None` is for a request that was not aimed at a specific node.
     errors: BTreeMap<Option<BeaconNodeId>, String>,
-    /// Whether to stop logging errors for this duty. Either of two events sets this flag: a request to a specific beacon node succeeds, or
-    /// the failure of all beacon nodes is logged.
+    /// Whether further errors for this duty need no warning. Set once a beacon node that was queried individually has returned the duty's
+    /// data, or once all beacon nodes have failed and their errors have been returned for logging.
     is_settled: bool,
     /// The highest value among the blocks fetched for this duty so far, in Gwei.
     best_gwei: Option<u64>,

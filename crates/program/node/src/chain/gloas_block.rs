@@ -20,9 +20,10 @@ const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to keep waiting for the parent block's payload hash after the new block has been built. The two are requested concurrently.
 const PARENT_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// How long to wait for the block request with builders, after the fallback request without builders has returned a block.
+/// How long to keep waiting for the block request with builders, after the fallback request without builders has returned a block.
 ///
-/// The wait only serves to compare the two blocks. If they are the same, both requests finish at nearly the same time.
+/// The late block is only compared with the fallback's, to find out whether the cluster lost any bids. Identical blocks arrive at nearly
+/// the same time, so a timeout counts as lost bids.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether the beacon node has considered the builders' bids for a block.
@@ -36,10 +37,11 @@ pub(super) enum Bids {
 }
 
 impl ChainClient {
-    /// Waits for `production` to return a block. Also returns the payload hash that the parent block committed to, if known.
+    /// Waits for `production` to return a block. Also returns the payload hash that the block's parent committed to, so that the engine can
+    /// tell whether the new block builds on its parent's payload or on an older one.
     ///
-    /// That hash needs a separate lookup. The new block names the payload that it builds on, but that payload may belong to an older block
-    /// than the parent. The parent is nearly always the head, so the head block is fetched concurrently.
+    /// The parent is nearly always `head`, so its hash is looked up while the block is being built. The hash is `None` if the parent is
+    /// another block or predates Gloas, or if the lookup fails or is too slow.
     pub(super) async fn with_parents_payload(
         &self,
         client: &Client,
@@ -131,10 +133,11 @@ impl ChainClient {
         Ok(block)
     }
 
-    /// Checks whether the cluster missed out on builders' bids by using `taken`, the block from the fallback request without builders.
+    /// Records whether the cluster lost builders' bids by using `taken`, the block from the fallback request without builders.
     ///
-    /// Waits for the pending `with_builders` request. If it returns the same block, no bids were missed. Otherwise the bids are recorded as
-    /// lost. The blocks can be the same because Teku builds one block per slot and returns it for every request.
+    /// Waits for the pending `with_builders` request. If it returns the same block, using the fallback made no difference. This happens
+    /// with Teku, which builds one block per slot and returns it for every request. A different block, an error or a timeout counts as lost
+    /// bids.
     pub(super) async fn compare_late_block(
         self,
         slot: Slot,

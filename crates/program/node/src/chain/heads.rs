@@ -43,8 +43,8 @@ struct Pacer {
     /// The events waiting to be forwarded: at most one per topic, in order of arrival.
     waiting: Vec<Announcement>,
     delay: Duration,
-    /// The earliest time at which the next event may be forwarded. Each forwarded event adds `delay`, the interval that the rate limit
-    /// enforces. After an idle period this time is in the past, so up to `BURST` events can be forwarded at once.
+    /// The earliest time at which events may be forwarded again. Each forwarding moves this time forward by `delay`. While idle, it lags
+    /// behind the clock by at most `BURST - 1` delays, which allows a burst of `BURST` events.
     free_at: Instant,
 }
 

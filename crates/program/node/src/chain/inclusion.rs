@@ -26,7 +26,8 @@ const SLOTS_IN_DOUBT: u64 = 64;
 /// The maximum number of blocks that the inclusion check fetches per slot.
 const BLOCKS_A_SLOT: usize = 3;
 
-/// After this many slots, an attestation counts as not included, until a later block includes it.
+/// An attestation is reported as not included if no block has included it within this many slots after its own slot. A later inclusion
+/// corrects that report.
 const GRACE_SLOTS: u64 = 2;
 
 /// Tracks one duty's attestations or sync committee messages that were published but are not in a block yet.

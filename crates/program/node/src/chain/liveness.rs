@@ -26,8 +26,9 @@ enum Unknown {
 impl ChainClient {
     /// Queries which validators were live in `epoch`, for the doppelganger check.
     ///
-    /// A node restored from a backup may have outdated key shares. Until that is ruled out, an epoch without attestations does not pass the
-    /// check: nodes with newer shares may just be offline. If the old and the new shares both sign, the validator can get slashed.
+    /// An epoch without attestations normally passes the check. On a node restored from a backup, it counts as unknown until all peers or
+    /// the operator confirm that the key shares are current. The cluster may have replaced those shares, and the nodes with the new ones
+    /// may just be offline. If old and new shares both sign, the validator can get slashed.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
         let mut live = self.query_synced_beacon_nodes(epoch).await;
         if live.as_ref().is_some_and(BTreeSet::is_empty) && self.state.doubts_shares.load(Ordering::SeqCst) {

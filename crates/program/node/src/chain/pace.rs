@@ -19,8 +19,8 @@ use crate::config::OptionalRequests;
 /// The budget per slot for beacon node requests that no duty depends on: twelve large requests, or 48 small ones.
 const EFFORT_A_SLOT: u32 = 48;
 
-/// How long after the start of the next slot the response to an optional request may arrive without causing a backoff. That slot's block
-/// seldom arrives within this time.
+/// How far an optional request may run into the next slot before further optional requests are paused. That slot's block seldom arrives
+/// this early, so a beacon node that is still busy is unlikely to delay it.
 const TOLERATED_NS: i64 = 1_000_000_000;
 
 /// The initial and the maximum number of epochs for which optional beacon node requests pause after a slow response.
@@ -63,11 +63,11 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Whether this operator may, in `slot`, send requests that make the beacon node load a state. Operators take turns. Always true if
-    /// epochs are too short for that, as in a rehearsal.
+    /// Whether it is this operator's turn in `slot` to send requests that make the beacon node load a state. Operators take turns so that
+    /// their beacon nodes are not all busy at once. Always true if epochs are too short for turns, as in a rehearsal.
     ///
-    /// Nobody sends requests in the last slot of an epoch. The order of turns shifts every epoch, so that the same operators do not always
-    /// lose their turn.
+    /// A turn in the last slot of an epoch is lost, because beacon nodes prepare the next epoch then and get no optional requests. The
+    /// order shifts every epoch, so that this does not always affect the same operators.
     fn has(self, slot: Slot, spec: &Spec) -> bool {
         let groups = self.nodes.div_ceil(qbft::faults(self.nodes).max(1)) as u64;
         spec.slots_per_epoch <= groups
@@ -100,7 +100,8 @@ pub(crate) struct Pace {
     left: u32,
     /// The deadline for starting an optional request in this slot, in nanoseconds since genesis. Later requests wait for another slot.
     until_ns: i64,
-    /// How long the next `Effort::State` request is expected to take, in nanoseconds. Based on the slowest recent one.
+    /// The expected duration of the next request that makes the beacon node load a state, in nanoseconds. Based on the slowest recent such
+    /// request.
     expected_ns: i64,
     backoff: BackoffWindow,
     max_backoff: u64,
@@ -123,8 +124,8 @@ impl Pace {
         Pace { max_backoff: epochs, ..self }
     }
 
-    /// Creates a request scheduler for tests, with no request budget or time window. A request for a beacon state still waits for this
-    /// operator's turn, unless the cluster has only one operator.
+    /// Creates a request scheduler for tests, with no request budget or time window. Operators still take turns, slot by slot, to request
+    /// beacon states. So such a request may have to wait, unless the cluster has only one operator.
     #[cfg(test)]
     pub(crate) fn unlimited(chain: ChainClient) -> Pace {
         Pace { left: u32::MAX, until_ns: i64::MAX, ..Pace::new(chain) }
@@ -159,11 +160,11 @@ impl Pace {
         }
     }
 
-    /// Waits for a time at which `request` will not disturb any duty, then sends it. Returns `Withheld` if the settings or a backoff forbid
-    /// the request.
+    /// Waits for a time at which `request` will not disturb any duty, then sends it. Returns `Withheld` if the settings forbid the request,
+    /// or if optional requests are paused after a slow response.
     ///
-    /// An `Effort::Lookup` request is never forbidden. It is cheap, and without it the result of an earlier, expensive request might be
-    /// wasted.
+    /// An `Effort::Lookup` request, such as for a header or checkpoints, is never withheld. It is cheap, and the caller may need it to make
+    /// use of an expensive response that it already has.
     pub(crate) async fn request<T>(
         &mut self,
         effort: Effort,
@@ -172,10 +173,11 @@ impl Pace {
         self.request_with_probe(effort, request, async { false }).await
     }
 
-    /// Waits for a suitable time and sends `request`, like the method `request`. If the next slot starts before the response arrives, also
+    /// Like the method `request`, but tests the beacon node if the response is slow. If the next slot starts before the response arrives,
     /// sends the cheap `probe` to the same beacon node.
     ///
-    /// A probe that succeeds in time prevents a backoff, because it shows that the slow request does not block duties.
+    /// A late response normally pauses optional requests (see `note_response`). They are not paused if the probe succeeds before the same
+    /// deadline, because that shows that the slow request does not block duties.
     pub(crate) async fn request_with_probe<T>(
         &mut self,
         effort: Effort,
@@ -229,8 +231,10 @@ impl Pace {
         }
     }
 
-    /// Starts a backoff for optional requests if a response that arrived at `now_ns` was too late. The limit is normally `TOLERATED_NS`
-    /// after the start of the next slot, or a whole slot with `OptionalRequests::All`.
+    /// Pauses optional requests, which no duty depends on, if a response that arrived at `now_ns` was too late.
+    ///
+    /// The deadline is measured from the end of the slot in which the request was sent. It is normally `TOLERATED_NS` later, but at most a
+    /// third of a slot. With `OptionalRequests::All`, it is one whole slot later.
     fn note_response(&mut self, now_ns: i64) {
         let config = &self.chain.config;
         let slot_ns = config.spec.slot_duration_ns();

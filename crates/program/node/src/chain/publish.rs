@@ -206,10 +206,10 @@ impl ChainClient {
         }
     }
 
-    /// Returns a client that records in the status whether each beacon node published successfully.
+    /// Returns a client that records each beacon node's publishing result in the node's status.
     ///
-    /// The overall result could hide a beacon node that cannot publish. If that beacon node receives the same message from a peer, the
-    /// submission still counts as successful.
+    /// The overall result is not enough to notice a beacon node that cannot publish. The submission still counts as successful if that
+    /// beacon node receives the same message from the network.
     fn remembering_results(&self, client: &Client, duty: Duty) -> Client {
         let observed = Arc::clone(&self.config.status);
         client.observing_publications(move |position, result| {
@@ -226,7 +226,8 @@ impl ChainClient {
     }
 }
 
-/// Returns the publication's items at `indices`. `None` if the publication is not a list, or has its own retry logic.
+/// Returns the publication's items at `indices`, so that only those are retried. Returns `None` if the publication is a single item, or is
+/// of a kind that is retried elsewhere.
 fn part_of(what: &Publication, indices: &[usize]) -> Option<Publication> {
     match what {
         Publication::Attestations(items) => Some(Publication::Attestations(at_indices(items, indices))),

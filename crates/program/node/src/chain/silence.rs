@@ -2,7 +2,8 @@
 
 use eth::Slot;
 
-/// An event stream counts as silent after this many consecutive heads without an event, and as recovered after this many with one.
+/// An event stream counts as silent once polling has found this many new heads in a row that the stream did not announce. It counts as
+/// recovered after this many in a row that it did announce.
 const HEADS: u8 = 3;
 
 /// Detects a silent event stream by comparing a beacon node's polled heads with the heads that it announces.
@@ -10,8 +11,10 @@ const HEADS: u8 = 3;
 pub(super) struct Silence {
     announced: Option<Slot>,
     polled: Option<Slot>,
-    /// The number of consecutive polled heads that contradict `is_silent`. While `is_silent` is false, these are heads without an event.
-    /// While it is true, they are heads with an event. `is_silent` flips when the count reaches `HEADS`.
+    /// The number of consecutive polled heads that contradict `is_silent`, which flips when this count reaches `HEADS`.
+    ///
+    /// While the event stream counts as working, these are heads that it failed to announce. While it counts as silent, they are heads that
+    /// it did announce.
     contrary: u8,
     pub(super) is_silent: bool,
 }

@@ -200,7 +200,7 @@ impl ChainClient {
         });
     }
 
-    /// Subscribes the attesters of an epoch.
+    /// Subscribes the beacon nodes to the attestation subnets needed for `duties`, the attester duties of `epoch`.
     pub(super) fn subscribe_attesters(&self, epoch: Epoch, duties: &[AttesterDuty]) {
         self.update_wanted(|wanted| wanted.set_attesters(epoch, duties, &self.config.spec));
     }

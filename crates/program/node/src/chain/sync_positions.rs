@@ -17,8 +17,10 @@ pub(super) struct SyncPositions(BTreeMap<Epoch, Members>);
 type Members = BTreeMap<ValidatorIndex, SyncDuty>;
 
 impl SyncPositions {
-    /// Records a beacon node's sync committee duties for `epoch`. Returns them merged with earlier responses for that epoch, and for the
-    /// previous epoch if it is in the same period.
+    /// Records a beacon node's sync committee duties for `epoch`, and returns all known duties for that epoch.
+    ///
+    /// A response may be incomplete, so it is merged with earlier responses for `epoch`. Responses for the previous epoch are merged in
+    /// too, if both epochs are in the same sync committee period.
     pub(super) fn complete(
         &mut self,
         epoch: Epoch,

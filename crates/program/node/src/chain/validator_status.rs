@@ -32,8 +32,8 @@ const NAMED: usize = 3;
 struct Due {
     deposits: Epoch,
     departures: Epoch,
-    /// How many validators were exiting or awaiting withdrawal when they were last counted. If the number rises, their exit and withdrawal
-    /// data is read without waiting for `departures`.
+    /// How many validators were exiting or awaiting withdrawal at the last count. Their exit and withdrawal data is normally next read in
+    /// the epoch `departures`. If this number rises, it is read immediately.
     leaving: usize,
 }
 

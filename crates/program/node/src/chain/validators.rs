@@ -43,7 +43,8 @@ impl ValidatorQuery {
         self.listed.lock().iter().map(|validator| (GroupKey(validator.pubkey), validator.clone())).collect()
     }
 
-    /// Whether at least one validator has been active, and all such validators are exiting or have exited.
+    /// Whether all validators are exiting or have exited, ignoring those that await activation. False if no validator has been activated
+    /// yet.
     pub(super) fn are_all_leaving(&self) -> bool {
         let mut is_any_leaving = false;
         for validator in self.listed.lock().iter() {
@@ -174,8 +175,10 @@ impl ChainClient {
         *self.state.indices.lock() = indices.collect();
     }
 
-    /// Stops the duties of validators that are slashed on chain. Also reports recent slashings to the brake, which stops the cluster's
-    /// other validators.
+    /// Stops the duties of validators that are slashed on chain.
+    ///
+    /// Also reports recent slashings to the brake, the safety mechanism that then stops the cluster's other validators too. A slashing is
+    /// recent if the validator has not exited yet, or if this process saw it before it was slashed.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
         let is_new = self.state.progress.set_slashed(slashed.clone().map(|validator| validator.index));

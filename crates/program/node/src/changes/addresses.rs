@@ -86,8 +86,10 @@ pub(super) fn next_file(
     Some(serde_json::to_vec_pretty(&new_file).expect("texts always make JSON"))
 }
 
-/// Returns the addresses of the lock's operators, keyed by node key. `is_next_lock` is true if `lock` is about to replace the node's
-/// current cluster lock.
+/// Returns the network addresses of the operators in `lock`, keyed by node key.
+///
+/// Set `is_next_lock` if `lock` is about to replace the current cluster lock. The addresses are then read from the next lock's own address
+/// file, if it has one.
 pub(crate) fn by_node(config: &Config, lock: &Lock, is_next_lock: bool) -> ByNode {
     let operators = lock.operators().unwrap_or_default();
     // The next lock has its own file of addresses only if the change replaces or moves operators.

@@ -283,8 +283,9 @@ async fn last_epoch_in_ledger(context: &Context) -> Option<Epoch> {
 
 /// Aborts the ceremony, by cancelling `call_off`, shortly before the last epoch in which the old key shares may sign.
 ///
-/// The ceremony keeps running if this node has already signed the new lock, because a peer might have the complete lock. This function then
-/// logs an error once per epoch until the operator acts.
+/// The ceremony keeps running if this node has already signed the new lock, because a peer may have the complete lock and switch to it.
+/// This function then logs an error once per epoch. The error tells the operator to copy the lock from a peer or, if nobody has it, to
+/// resume with the old shares.
 async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
     let slot = Duration::from_millis(context.spec.slot_duration_ms);
     let mut warned_in = None;

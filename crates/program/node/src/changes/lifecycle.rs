@@ -106,10 +106,11 @@ pub(super) async fn run(
     }
 }
 
-/// Returns true if any suggested cluster change is still open. If so, the caller must poll the data directory.
+/// Returns true if any suggested cluster change is still open. The caller must then poll the data directory, because the directory watcher
+/// does not cover a key ceremony's files.
 ///
-/// The operator may approve a key ceremony at any time, and the node must then leave its sandbox. The directory watcher would miss this,
-/// because it does not cover the ceremony's files.
+/// The operator may approve a ceremony at any time. The node has to notice that and restart outside its sandbox, which hides the key shares
+/// from it.
 fn has_open_change(context: &Context) -> bool {
     context.status.read(|state| state.changes.iter().any(|change| !change.is_closed))
 }

@@ -5,8 +5,8 @@
 //!
 //! Connected peers use a side channel on their connection, which works even if their key shares differ.
 //!
-//! Disconnected peers and removed nodes might reject this node's identity key. So this node connects to them briefly under a second key,
-//! which is called a *visit*.
+//! Disconnected peers and removed nodes might reject this node's identity key, so this node connects to them under a second key. Such a
+//! short-lived connection is called a *visit*.
 //!
 //! Each exchange updates both sides, because sometimes only one side can dial the other.
 
@@ -37,7 +37,8 @@ use self::share_bundles::ShareBundles;
 use super::context::Context;
 use super::locks::Locks;
 
-/// The initial backoff between queries or connection attempts to a peer. It keeps doubling until the node learns something new.
+/// The initial backoff between queries or connection attempts to a peer. It doubles after each attempt. The query backoff is reset when the
+/// peer reconnects, or when this node has a new share bundle or a new proof that a lock was replaced.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The maximum backoff between queries to a connected peer. A restored node also waits at most this long before redialling disconnected
@@ -83,8 +84,10 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
 }
 
 impl RecoveryProtocol {
-    /// Loads the stored share bundles, which are encrypted copies of nodes' key shares. Also adopts any bundle that the operator supplied
-    /// with `restore --parcel`. This can be slow.
+    /// Loads the stored share bundles, which are encrypted copies of nodes' key shares. This can be slow.
+    ///
+    /// The operator may also have supplied a bundle with `restore --parcel`. If it belongs to a later cluster lock, its key shares are
+    /// decrypted and stored for the node to switch to.
     pub(super) fn open(context: Arc<Context>) -> RecoveryProtocol {
         let locks = Arc::new(Locks::open(&context.config.data, &context.lock));
         let catch_up = CatchUp::new(Arc::clone(&context), locks.present.generation);

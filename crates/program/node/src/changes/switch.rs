@@ -148,8 +148,9 @@ impl FirstStart {
     /// Durably deletes the file that marks the key shares as unused, so that every later start knows that they may have signed. Call this
     /// after [`FirstStart::wait`].
     ///
-    /// Returns the time since which no other process can have signed with the shares. The node can then skip the rollback check, in which
-    /// its peers confirm that its slashing protection database is up to date. Returns `None` if that check is needed.
+    /// Returns the time from which the slashing protection database can be trusted without the rollback check, in which peers confirm that
+    /// it is up to date. Unused shares need no such check. Returns `None`, so that the check runs, if the shares' first slot has already
+    /// ended or the clock was set back.
     pub(crate) fn take(self, spec: &Spec) -> Result<Option<Time>, Error> {
         self.marker.remove()?;
         match self.decide(spec) {

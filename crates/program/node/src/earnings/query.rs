@@ -121,8 +121,11 @@ impl RewardsQuery<'_> {
         Ok(rejections.into_iter().chain(of_proposers).next())
     }
 
-    /// Returns each member's sync committee reward for one block. `position_gwei` caches the epoch's reward per committee position, once a
-    /// sampled block has revealed it.
+    /// Returns each member's sync committee reward for one block.
+    ///
+    /// `position_gwei` caches the reward per committee position, which is the same throughout an epoch. While it is `None`, the rewards are
+    /// requested from the beacon node, and the cache is filled from the response if possible. After that, rewards are computed from the
+    /// block's participation bits, which avoids an expensive state request.
     async fn sync_rewards(
         &mut self,
         (epoch, block): (Epoch, &PaidBlock),

@@ -18,10 +18,14 @@ use crate::keeper::openness::{UnconfinedReason, has_run_confined};
 /// path.
 pub const HISTORY_ROWS: &str = "--history-rows";
 
-/// Returns the path of the earnings database if it must be rebuilt before use. That applies when this node runs unsandboxed but has run
-/// sandboxed before. A compromised node could have crafted the file, and SQLite would parse it in the process that holds the key shares.
+/// Returns the path of the earnings database if it must be rebuilt before use. `open` is the reason why the node runs unsandboxed, if it
+/// does.
 ///
-/// The rebuild itself runs in a sandbox. It is skipped if the operator disabled the sandbox, because the system may not support it.
+/// A rebuild is needed if the node has run sandboxed before and now runs unsandboxed, for example for a key ceremony. A compromised node
+/// could have crafted the file, and SQLite would now parse it in the process that holds the key shares.
+///
+/// The exception is when the operator has disabled the sandbox. The rebuild itself needs a sandbox, which the system may not support, so
+/// the file is then used as it is.
 pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>) -> Option<PathBuf> {
     let is_untrusted =
         open.is_some_and(|open| *open != UnconfinedReason::Setting) && has_run_confined(&config.data);
@@ -29,7 +33,10 @@ pub(crate) fn untrusted_history(config: &Config, open: Option<&UnconfinedReason>
     if is_untrusted && path.exists() { Some(path) } else { None }
 }
 
-/// Rebuilds the `untrusted` earnings history, if any, and returns once it is safe to use. Never returns if the rebuild fails.
+/// Rebuilds the earnings database at `untrusted`, if any, and returns once it is safe to open. Never returns if the rebuild fails.
+///
+/// The file is untrusted because a sandboxed node wrote it, and that node may have been compromised. A sandboxed process reads its rows,
+/// and a new database is built from them.
 pub(crate) async fn until_trusted(untrusted: Option<PathBuf>) {
     let Some(path) = untrusted else { return };
     let rebuilt = tokio::task::spawn_blocking(move || rebuild(&path)).await;

@@ -132,8 +132,8 @@ impl ChainClient {
         }
     }
 
-    /// Resends the fee recipients and the upcoming proposals' preferences, because a beacon node forgets them when it restarts. An idle
-    /// spare beacon node only gets them before a proposal.
+    /// Resends the fee recipients and the upcoming proposals' preferences, because a beacon node forgets them when it restarts. A spare (a
+    /// rate-limited backup beacon node) that is not in use only gets them shortly before a proposal.
     pub(crate) fn remind_of_fee_recipients(&self) {
         let is_due =
             |claim: &EndpointClaim| !self.config.client.is_idle(claim.position) || self.proposes_soon();
@@ -174,8 +174,10 @@ impl ChainClient {
         Slot(now + 1)..=Slot(now + REMINDED_SLOTS)
     }
 
-    /// Returns the fee recipients to send. From Gloas onwards they are only sent just before a proposal: some beacon nodes log a warning
-    /// for each such request, while others need it to build payloads.
+    /// Returns the fee recipients to send to the beacon nodes as proposer preparations.
+    ///
+    /// From Gloas on, the list is empty except shortly before a proposal. This is a compromise: some beacon nodes log a warning for every
+    /// preparation request, while others still need preparations to build payloads.
     fn preparations(&self) -> Vec<ProposerPreparation> {
         if self.is_gloas() && !self.proposes_soon() {
             return Vec::new();

@@ -59,9 +59,11 @@ impl ChainClient {
 
     /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas.
     ///
-    /// `since` is the slot in which this node started signing the epoch's preferences. If a peer has signed a different gas limit, the node
-    /// falls back to the limit in the validator's registration. It does so `TIMEOUT_SLOTS` after `since`, or sooner if the proposal is in
-    /// the next slot.
+    /// The gas limit is normally the one that the operators chose, or else the network's scheduled limit. If a peer has signed the same
+    /// preferences with another gas limit, the node falls back to the limit in the validator's registration, which all nodes know.
+    ///
+    /// `since` is the slot in which this node started signing the epoch's preferences. The fallback applies from `TIMEOUT_SLOTS` after
+    /// `since`, or sooner if the proposal is in the next slot.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
         if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
             return Vec::new();

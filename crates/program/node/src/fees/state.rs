@@ -51,8 +51,10 @@ pub(crate) struct FeeState {
 }
 
 impl FeeState {
-    /// Loads the validators' fee recipients and gas limits from disk. If the overrides file has a new setting that the node has not seen
-    /// before, that setting takes effect from the time the file was written.
+    /// Loads the validators' fee recipients and gas limits from disk.
+    ///
+    /// If the overrides file has changed a fee recipient since the node last ran, the change is dated to when the file was written. The
+    /// previous recipient's grace period counts from then, not from this start.
     pub(crate) fn load(
         config: &Config,
         membership: &Membership,

@@ -133,7 +133,8 @@ pub(super) async fn stored_fees(path: PathBuf, most: u32) -> Vec<Fee> {
     tokio::task::spawn_blocking(read).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
-/// The cluster's recent blocks and the beacon nodes' choices of builder, which together show which builders are winning bids.
+/// The evidence for which builders win bids. The cluster's recent blocks show the winners whose keys are listed. For a builder without
+/// listed keys, the only evidence is a beacon node reporting that it chose that builder's bid.
 struct Wins<'a> {
     /// The fee records of the cluster's recently proposed blocks, the latest first.
     blocks: Vec<&'a Fee>,

@@ -1,4 +1,5 @@
-//! Compares what the validator client sends with the cluster's settings. The rules are in `client_evidence`.
+//! Checks whether the validator client is ready for Gloas, by comparing the fee recipients, gas limits and builder authorizations that it
+//! sends with the cluster's settings. The rules are in `client_evidence`.
 
 use beacon::api::ProposerPreparation;
 use beacon::server::ClientSettings;

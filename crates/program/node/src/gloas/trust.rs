@@ -1,5 +1,8 @@
-//! Reports a builder that paid less than it promised. The warning stays for as long as the cluster counts that builder's promised payments
-//! towards its bids (`trusted_gwei`). The cluster's next block, and so the next chance to notice, may be months away.
+//! Warns about a builder that paid less than it promised.
+//!
+//! When comparing bids, the cluster takes a builder's promised payment on trust, up to that builder's `trusted_gwei`. The warning stays for
+//! as long as the cluster still trusts the builder for more than it paid. It does not expire, because the cluster's next block, and so the
+//! next chance to notice, may be months away.
 
 use std::collections::BTreeMap;
 
@@ -43,8 +46,10 @@ fn latest_breach(fees: &BTreeMap<u64, Fee>, listed: &[Builder]) -> Option<Broken
     Some(BrokenTrust { slot: eth::Slot(latest.slot), builder: latest.builder.clone()?, command })
 }
 
-/// Returns true if `builder` paid less for this block than both its promise and its `trusted_gwei`, the largest promise that the cluster
-/// relies on. A missing payload is not a breach, because the cluster's own block may have been late.
+/// Returns true if `builder` broke its promise for this block, and paid less than its `trusted_gwei`, the largest promise that the cluster
+/// relies on.
+///
+/// A missing payload is not a breach. The cluster's block may have been late, and a builder may then withhold its payload.
 fn is_breach_by(builder: &Builder, fee: &Fee) -> bool {
     fee.outcome == FeeOutcome::Underpaid
         && fee.promise_paid_gwei.is_some_and(|paid| paid < builder.trusted_gwei)

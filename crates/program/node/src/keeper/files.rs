@@ -52,7 +52,7 @@ const READABLE: [&str; 9] = [
 pub(super) struct CurrentFiles {
     config: Config,
     log: Option<PathBuf>,
-    /// The cached file permissions, with the working directory against which their paths were resolved.
+    /// The cached list of files that the sandboxed node may access, and the working directory against which their paths were resolved.
     derived: Mutex<(Option<PathBuf>, Files)>,
 }
 

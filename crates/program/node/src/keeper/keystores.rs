@@ -46,12 +46,15 @@ impl Keystores {
     /// Reads the keystores without decrypting them. An unusable file is logged and skipped.
     ///
     /// # Errors
+    ///
     /// Fails in these cases:
     ///
     /// - The directory cannot be read, or has no keystore of this node.
     /// - A keystore holds a validator's whole key, which must never sign while the cluster runs.
-    /// - All keystores need the shared passphrase, and it is missing or wrong. If `keystore-*` files are directly in `directory`, this is
-    ///   not an error, for compatibility with earlier releases.
+    /// - All keystores need the shared passphrase, and it is missing or wrong.
+    ///
+    /// For compatibility with earlier releases, the passphrase is not tested here if `keystore-*` files are directly in `directory`. A
+    /// wrong passphrase then only shows when the keystores are decrypted.
     pub(crate) fn read(
         directory: &Path,
         passphrase: Option<&Passphrase>,
@@ -113,10 +116,12 @@ impl Keystores {
         custody.set_keyring_and_spec(&self.keyring, spec);
     }
 
-    /// Decrypts all keystores, to test whether the node could start. Returns an empty list if every validator got its key share. Otherwise
-    /// returns the read and decryption errors. A missing keystore is not an error, and is at most logged.
+    /// Decrypts all keystores, to test whether the node could start. If any validator is left without its key share, returns the errors
+    /// from reading and decrypting the keystores. Otherwise returns an empty list.
     ///
-    /// Uses one thread, because decryption needs much memory and a node might be running in the same container.
+    /// A validator that simply has no keystore adds no error. If that is the only problem, the list is empty and a warning is logged.
+    ///
+    /// Uses one thread, because decryption needs a lot of memory and a node might be running in the same container.
     pub(crate) fn try_all(self) -> Vec<String> {
         // Begin with the errors from reading the files, and add the errors from decrypting them.
         let failures = parking_lot::Mutex::new(self.file_errors);

@@ -30,7 +30,8 @@ pub enum UnconfinedReason {
     /// `--switch-keymanager-address` is set, so the node sends its keystores to that keymanager API. A sandbox would not protect the
     /// shares: while the API is down, a compromised node could listen on its port and receive the keystores.
     KeyManager,
-    /// The lock file or the identity key file is a pipe. A pipe can be read only once, but both processes would have to read it.
+    /// The cluster lock file or the identity key file is a pipe, which can be read only once. With a sandbox, two processes read these
+    /// files: the sandboxed node, and the keeper that holds its key shares.
     Pipe,
     /// A key ceremony needs the key shares, which the sandbox would hide. This reason applies from when the operator approves the cluster
     /// change until the node runs with the new cluster lock.

@@ -39,8 +39,11 @@ pub(crate) struct Outcome {
     pub(crate) problem: Option<Problem>,
 }
 
-/// Returns the gas limit that a validator client must sign in its next proposer preferences. Before Gloas, this is the limit scheduled for
-/// the fork's first epoch. The client needs it that early because it only reads its proposer config at startup.
+/// Returns the gas limit that a validator client must sign in its next proposer preferences. Returns `None` if Gloas is not scheduled, or
+/// if `schedule` has no usable limit.
+///
+/// This is the limit scheduled for the next epoch, or for the first Gloas epoch if that is later. The client needs it before the fork
+/// because it only reads its proposer config at startup.
 pub(crate) fn scheduled_gas_limit(spec: &Spec, schedule: &GasLimitSchedule) -> Option<u64> {
     let next_epoch = Epoch(EpochClock::of(spec).current_epoch().0.saturating_add(1));
     schedule.at(next_epoch.max(diagnosis::gloas::first_epoch(spec)?))
@@ -94,8 +97,8 @@ pub(crate) struct Writer {
     network: eth::Version,
     /// This operator's index in the cluster lock's operator list.
     position: usize,
-    /// The verified registrations that change a validator's fee recipient or gas limit. They stay in effect if their file is lost, which
-    /// matches the behaviour of the node's `FeeState`.
+    /// The verified registrations that change a validator's fee recipient or gas limit. They stay in effect even if the overrides file that
+    /// they came from is lost. The node's `FeeState` keeps them too, so the validator client and the node still agree.
     changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
     /// When the next future-dated registration takes effect, in Unix seconds.
     next_due: Option<u64>,

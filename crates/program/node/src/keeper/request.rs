@@ -17,9 +17,10 @@ use crate::error::Failure;
 
 /// A request from the node to its keeper, the process that holds the key shares and the slashing protection database.
 ///
-/// No request returns a secret, or approves a change or an exit in the operator's name. A request can make the key shares expire sooner,
-/// but never later. Only a key ceremony can promise the peers that the shares will stop signing after a given epoch, or withdraw that
-/// promise.
+/// No request returns a secret, or approves a change or an exit in the operator's name.
+///
+/// Key shares can have an expiry epoch, after which they stop signing. A request can make them expire sooner, but cannot postpone or remove
+/// the expiry. Only a key ceremony can promise an expiry epoch to the peers, or withdraw that promise.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Query or update the ledger, or sign.
@@ -63,7 +64,8 @@ pub(crate) enum Request {
     AwaitStop,
     /// Wait until the ledger's thread has ended.
     AwaitClosed,
-    /// Close the ledger permanently.
+    /// Close the slashing protection database for the rest of this run, so that the operator can move its file as soon as the node has
+    /// stopped.
     Close,
     /// Reports that the node's process is about to exit, and why.
     End(Ended),

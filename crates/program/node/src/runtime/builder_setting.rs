@@ -1,4 +1,5 @@
-//! Follows the peers' `builder-api` setting if the operator has not set it, and reports settings that disable builders.
+//! Follows the peers' `builder-api` setting if the operator has not set it. Also shows in the node's status which nodes prevent builder
+//! blocks by having that setting off.
 
 use std::sync::atomic::Ordering;
 

@@ -14,8 +14,10 @@ use validator_client::Client;
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
 
-/// The maximum backoff between signing attempts, in slots. A remote signer may be down for a while, and a beacon node without proposer
-/// preferences builds a payload that pays nobody.
+/// The maximum backoff between signing attempts, in slots.
+///
+/// Attempts back off because a remote signer may be down for a while. The maximum is low because a beacon node that lacks the proposer
+/// preferences builds a payload whose fees go to nobody.
 const MAX_BACKOFF: u64 = 4;
 
 /// How far into a slot, in percent, proposer preferences are signed. Signing a whole epoch's preferences earlier would delay the slot's
@@ -44,8 +46,11 @@ impl ProposerMessages {
         ProposerMessages { client, chain, epochs: Arc::default(), runtime: Handle::current() }
     }
 
-    /// Starts signing for an epoch's proposers, and aborts any earlier task for that epoch, because a reorg may have changed the duties.
-    /// While the proposers or attesters are unknown, the earlier task keeps running.
+    /// Starts a task that signs the proposer preferences and builder authorizations for an epoch's proposals. Aborts any earlier task for
+    /// that epoch, because a reorg may have changed the duties.
+    ///
+    /// Does nothing if the epoch's proposer or attester duties are unknown, so the earlier task keeps running. The attester duties are
+    /// needed because the preferences contain their dependent root.
     pub(crate) fn request(&self, resolved: EpochDuties) {
         if [DutyKind::Proposer, DutyKind::Attester].iter().any(|kind| resolved.unknown.contains(kind)) {
             return;

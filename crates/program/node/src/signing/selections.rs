@@ -23,8 +23,11 @@ struct Batch {
     begin_ns: i64,
 }
 
-/// Splits an epoch's remaining slots into batches for signing selection proofs. One batch starts per slot, after that slot's attestations.
-/// A batch covers at least two slots, so the signing runs further and further ahead of the duties.
+/// Splits the signing of an epoch's remaining selection proofs into batches. Each batch holds the proofs for at least two consecutive
+/// slots.
+///
+/// One batch is started in each slot, after that slot's attestations, so the signing gets further and further ahead of the duties. A batch
+/// starts immediately if it is needed for the current slot, or if a single batch is enough for an epoch.
 fn batches(spec: &Spec, epoch: Epoch, validators: usize, now_ns: i64) -> Vec<Batch> {
     let now = spec.slot_at_ns(now_ns);
     let end = spec.first_slot(Epoch(epoch.0 + 1));
@@ -72,7 +75,8 @@ impl Selections {
         }
     }
 
-    /// Requests the selection proofs for the current and next epoch again. Called when more key shares become available.
+    /// Restarts the signing of selection proofs for the current and next epoch. Called when more key shares become available, because their
+    /// validators could not sign before.
     pub(crate) fn request_again(&self) {
         let epoch = self.spec.epoch_of(self.spec.slot_at_ns(self.client.now_ns()));
         self.request(epoch);

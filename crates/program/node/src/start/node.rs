@@ -43,10 +43,11 @@ pub(super) struct Chain {
     pub(super) known: KnownChain,
     pub(super) beacon_nodes: BeaconNodes,
     pub(super) registrations: Registrations,
-    /// The time since which no other process can have signed with this node's key shares. Set only on the first start with new shares.
+    /// The time from which the slashing protection database is trusted without confirmation from the peers, because the key shares have
+    /// never signed. Set only on the first start with new shares, and only if their first slot has not ended yet.
     pub(super) unused_since: Option<duty::Time>,
-    /// True if this is the first start with new key shares. Unlike `unused_since`, this is also set on a late start, after the slot in
-    /// which the shares took effect.
+    /// True if this is the first start with new key shares, even if their first slot has already ended. After such a late start,
+    /// `unused_since` is `None`.
     pub(super) has_new_shares: bool,
 }
 

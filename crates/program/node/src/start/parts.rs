@@ -115,7 +115,10 @@ impl Parts<'_> {
         })
     }
 
-    /// Sets up the validator API server and the built-in validator client. `first_slot` is only set on the first start with new key shares.
+    /// Sets up the validator API server and the built-in validator client.
+    ///
+    /// `first_slot` is the slot with which the built-in client starts, even if that slot has already begun. It is set only on the first
+    /// start with new key shares. Otherwise the client starts with the next slot.
     pub(super) async fn start_signing(
         &self,
         chain: &ChainClient,

@@ -20,10 +20,13 @@ use crate::keeper::proposer_config::check_proposer_config;
 use crate::keeper::{begins_after_charon, read_files};
 use crate::{Config, Error};
 
-/// Performs a dry run of the node's startup. Returns the errors that would make the node skip keystores that it needs.
+/// Performs a dry run of the node's startup. `Ok` means that the node would start. It holds a message for each problem that would make the
+/// node skip a keystore that it needs.
 ///
 /// # Errors
-/// The same as [`crate::run`], except for a port or ledger that is already in use, and errors that depend on a beacon node's response.
+///
+/// The node would not start. The errors are the same as for [`crate::run`], except that the dry run ignores a port or ledger that is
+/// already in use, and anything that depends on a beacon node's response.
 pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     check_settings(config)?;
     let first_action = switch::first_action(config)?;
@@ -77,8 +80,11 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     Ok(keystores.map(Keystores::try_all).unwrap_or_default())
 }
 
-/// Returns the address with port 0 (any free port), since the running node may be using the configured one. An address that this user can
-/// never bind is returned unchanged.
+/// Returns the address to bind in a dry run. This is normally `address` with port 0 (any free port), since a running node may be using the
+/// configured port.
+///
+/// If this user cannot bind the address at all, such as a privileged port or another machine's IP, it is returned unchanged. The dry run
+/// then fails just as a real start would.
 fn trial_address(address: &SocketAddr) -> SocketAddr {
     let any_port = SocketAddr::new(address.ip(), 0);
     let is_privileged = address.port() < 1024;

@@ -140,8 +140,8 @@ const ORDER: &str = "PHALANX_TEST_WRITER";
 /// prefix.
 const RETURNED: &str = "returned ";
 
-/// The sequence number of the last write for the child process that is killed while writing. That process starts at 3, because a previous
-/// child process has made writes 1 and 2.
+/// The highest sequence number that the child process in `kill_at_work` may write, if it is not killed first. It starts at 3, because an
+/// earlier child process has made writes 1 and 2.
 const LAST_CHANGE: u8 = 30;
 
 /// The test kills the child process that is still writing as soon as it sees the write with this sequence number.
@@ -172,8 +172,11 @@ fn kill_after_two_changes(kept: &Kept, scene: &Scene) {
     assert_eq!((kept.read)(scene), 2, "{} lacks the second of two changes", kept.name);
 }
 
-/// Kills a child process while it makes numbered writes to the file that `kept` describes. Then checks that the file's latest write is as
-/// recent as the store guarantees. Starts from the file that `kill_after_two_changes` left behind.
+/// Kills a child process while it makes numbered writes to the file under test, `kept`. Starts from the file that `kill_after_two_changes`
+/// left behind.
+///
+/// Then checks that the file holds the last write that returned, or the one after it. A store that writes in the background may be further
+/// behind, but must have reached write `KILLED_AFTER`.
 fn kill_at_work(kept: &Kept, scene: &Scene) {
     let mut writer = WriterProcess::start(kept, scene, 3..=LAST_CHANGE);
     if kept.promise != Promise::AtReturnAndLocked {

@@ -12,7 +12,8 @@ use crate::Error;
 /// The prefix of the reason that a node sends when it leaves a ceremony because cluster setup was aborted.
 const ENDED: &str = "the set-up has ended: ";
 
-/// How long each attempt to notify the peers lasts. Peers dial each other every second.
+/// How long each attempt to notify the peers of the aborted setup lasts. Peers dial each other every second, so a running peer has several
+/// chances to connect.
 const ATTEMPT: Duration = Duration::from_secs(8);
 
 /// Returns the reason for aborting setup after `operator`'s invitation was used twice.

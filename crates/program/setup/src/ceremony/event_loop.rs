@@ -199,8 +199,8 @@ impl CeremonyLoop {
 
 /// In the ceremony's last stage, returns the peers that have not left yet. In any other stage, returns an empty list.
 ///
-/// In the last stage, this node only stays to announce that it is done. The caller stops waiting for these peers after a timeout, because
-/// they may have left while this node was restarting.
+/// In the last stage this node has finished, but stays connected because these peers may not have received its final message yet. The
+/// caller stops waiting for them after a timeout, because they may have left while this node was restarting.
 fn peers_that_stay(ceremony: &JournaledCeremony) -> Vec<PeerIndex> {
     let Waiting { stage, mut peers } = ceremony.waiting();
     peers.retain(|_| stage == Stage::Leaving);

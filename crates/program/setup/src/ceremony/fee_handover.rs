@@ -79,7 +79,8 @@ impl FeeHandover {
         responses.into_iter().filter_map(|(_, response)| response).flatten().collect()
     }
 
-    /// Records a reason why the output directory may be missing a fee recipient change.
+    /// Records why the registrations carried over to the new cluster's files may lack a recent fee recipient change. The reason is later
+    /// shown as a warning. Does nothing unless the ceremony changes an existing cluster.
     pub(super) fn doubt(&self, why: String) {
         if self.running.is_some() {
             self.doubts.lock().push(why);

@@ -18,7 +18,8 @@ pub(super) enum JournalEntry {
     Restarted,
     Reached(PeerIndex, u64),
     Frame(IncomingMessage),
-    /// The peer has exceeded its quota of bytes.
+    /// The peer has sent more bytes than a ceremony needs. This entry is journaled instead of the peer's message, and the ceremony treats
+    /// it as an unreadable message.
     Excess(PeerIndex),
     GaveUp(PeerIndex, String),
     SignedUpTo(Epoch),

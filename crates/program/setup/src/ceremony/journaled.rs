@@ -147,8 +147,10 @@ impl JournaledCeremony {
         self.ceremony.has_signed()
     }
 
-    /// Whether the journal can be deleted: either this node has not signed the lock, or the ceremony has reached its last stage. In
-    /// between, another operator may already have key shares and need this node to finish.
+    /// Whether the journal can be deleted. True before this node has signed the lock, and once the ceremony has reached its last stage.
+    ///
+    /// In between, another operator may already have its key shares, and depends on this node completing the ceremony too. The node needs
+    /// the journal to resume after a restart.
     pub(super) fn can_delete_journal(&self) -> bool {
         !self.has_signed() || self.ceremony.waiting().stage == Stage::Leaving
     }

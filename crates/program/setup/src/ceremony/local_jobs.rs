@@ -32,8 +32,8 @@ pub(super) struct LocalJobs {
     options: Options,
     host: Host,
     fees: Arc<FeeHandover>,
-    /// Whether operators need advance notice of the old key shares' expiry, as they do when the ceremony runs inside a running node. If
-    /// true, the ceremony aborts instead of recording an expiry that is [`SPARE_EPOCHS`] or fewer epochs away.
+    /// Whether to abort the ceremony if the old key shares would expire in [`SPARE_EPOCHS`] or fewer epochs. True if the ceremony runs
+    /// inside a running node. Operators need that time to move the new keystores to their signers, or to cancel the expiry.
     needs_notice: bool,
     /// The running jobs. A job may return an entry to feed back into the ceremony.
     running: JoinSet<Result<Option<JournalEntry>, Error>>,

@@ -60,8 +60,10 @@ pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconN
     (probed, clients)
 }
 
-/// Gives each endpoint the name that the running node uses for it. Names omit the URL's path, which may be secret, so only a client that
-/// has all endpoints can disambiguate those that differ only in their path.
+/// Gives each endpoint the name that the running node uses for it.
+///
+/// Names omit the URL's path, which may be secret. URLs that differ only in their path get distinct names only if they are named together.
+/// So the names come from a `Client` built from `all`, the configuration with every endpoint.
 fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
     let Ok(client) = Client::new(all, &mut Registry::default()) else { return };
     for (endpoint, name) in endpoints.iter_mut().zip(client.endpoints()) {

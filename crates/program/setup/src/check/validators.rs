@@ -1,4 +1,7 @@
-//! Looks up the validators on chain, if the node is stopped or has a doppelganger check pending.
+//! Looks up the validators on chain for two checks, and skips the lookup if neither applies:
+//!
+//! - If the node is stopped, counts the validators that are active without it.
+//! - If a doppelganger check is pending, tests whether the beacon nodes serve the liveness API that it needs.
 
 use beacon::api::Validator;
 use beacon::client::Client;

@@ -84,8 +84,11 @@ impl BeaconNodes {
     }
 }
 
-/// Returns the public IP address at which the beacon node's peers see it. The request omits the configured headers, because a beacon node
-/// that needs them is rarely on this machine.
+/// Returns the public IP address in the beacon node's ENR, as a guess at this machine's address. Returns `None` if this machine is behind a
+/// VPN, whose purpose may be to hide that address.
+///
+/// The request omits the configured headers, and so fails on a beacon node that needs them. Such a beacon node is rarely on this machine,
+/// so its address would be the wrong one.
 pub async fn public_ip(beacon_node: Option<&Url>) -> Option<Ipv4Addr> {
     // The beacon node may run outside this machine's VPN, and then knows the very address that the VPN hides.
     if net::is_tunnelled() {

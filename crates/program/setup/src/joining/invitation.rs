@@ -23,8 +23,8 @@ pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
 /// The size of the fields before the addresses: key, operator index, expiry, secret and parameter hash.
 const FIXED_BYTES: usize = 33 + 1 + 4 + 16 + 32;
 
-/// The number of characters after the prefix that are the same in all invitations from one node. The characters from there up to
-/// `DISTINCT_LETTERS` tell those invitations apart.
+/// How many leading characters all invitations from one node share, not counting the prefix. They differ within their first
+/// `DISTINCT_LETTERS` characters, counted the same way.
 const COMMON_LETTERS: usize = 52;
 const DISTINCT_LETTERS: usize = 56;
 

@@ -77,8 +77,10 @@ impl Saved {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Rejection {
     why: String,
-    /// True if the node that sent the invitation reported cluster parameters or a node list that contradict the invitation or its own
-    /// earlier responses. False if this operator declined.
+    /// Why this node rejected the setup:
+    ///
+    /// - True if the inviting node sent cluster parameters or a node list that contradict the invitation or its own earlier responses.
+    /// - False if this operator declined the configuration.
     differs: bool,
 }
 

@@ -183,8 +183,8 @@ const LOG_N: u8 = 17;
 
 /// Returns the verification code for a definition: 25 digits, or 83 bits.
 ///
-/// An attacker who wants to show operators two different definitions with the same code must compute 2⁴¹ codes on average. Each computation
-/// therefore takes a third of a second and 128 MiB.
+/// An attacker could show operators two different definitions with the same code. By the birthday bound, finding such a pair takes about
+/// 2⁴¹ attempts. The code uses scrypt to make that impractical: each attempt costs a third of a second and 128 MiB.
 pub fn fingerprint(definition_hash: &Root) -> String {
     let params = Params::new(LOG_N, 8, 1).expect("scrypt takes these parameters");
     let mut key = [0; GROUPS * BYTES];

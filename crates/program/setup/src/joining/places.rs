@@ -127,8 +127,8 @@ pub(super) fn ways_out(forward: &str) -> String {
     )
 }
 
-/// Returns this machine's IP addresses. Omits any public address that outgoing traffic does not reveal anyway, such as the home address of
-/// a machine behind a VPN.
+/// Returns the IP addresses of this machine that may be announced to other operators. A public address is included only if outgoing traffic
+/// already reveals it. So a machine behind a VPN does not disclose its home address.
 fn interfaces() -> Vec<IpAddr> {
     let found = if_addrs::get_if_addrs()
         .inspect_err(|error| tracing::debug!(%error, "Failed to list network interfaces"));

@@ -148,14 +148,15 @@ pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations
     ))
 }
 
-/// Returns a warning if a registration in `messages` changes the gas limit and also reverts the fee recipient to an earlier one, such as
-/// the lock's. The author may have meant to change only the gas limit.
+/// Returns a warning if a registration in `messages` changes the gas limit and also reverts the fee recipient to an earlier one. The author
+/// may have meant to change only the gas limit.
 ///
-/// `present` has the current registrations. `paid_instead` has the fee recipients that the node actually uses, where they differ from
-/// `present`.
+/// - `present` has the current registrations.
+/// - `lock` and `paid` supply the earlier fee recipients: the original ones, and those that were recently replaced.
+/// - `paid_instead` has the fee recipients that the node actually uses, where they differ from `present`.
 ///
-/// The `fee_recipients_as_of` field marks a change of only the gas limit, but cannot be relied on: earlier releases do not write it, and no
-/// signature covers it.
+/// A fee change can mark itself as affecting only the gas limit, in its `fee_recipients_as_of` field. This check ignores that field,
+/// because earlier releases do not write it and no signature covers it.
 pub fn returning_fees(
     messages: &[ValidatorRegistration],
     lock: &Lock,

@@ -138,9 +138,10 @@ fn consolidation_warning(facts: &Facts, target: &Validator) -> Option<String> {
     ))
 }
 
-/// Returns a warning if these validators may have sync committee duties after their exit epochs, including until when.
+/// Returns a warning if these validators may have sync committee duties after their exit epochs. The warning says how long those duties can
+/// last.
 ///
-/// A committee is chosen a whole period before it serves, from the validators that are active then.
+/// This can happen because a committee is chosen a whole period before it serves, from the validators that are active then.
 pub fn sync_committee_warning(facts: &Facts, exits: &[(&Validator, Epoch)]) -> Option<String> {
     let now = facts.epoch();
     let period = facts.rules.spec.epochs_per_sync_committee_period;

@@ -32,7 +32,8 @@ pub struct Facts {
     pub(super) is_finalizing: bool,
     /// The queued deposits of each validator of the lock. It is empty until the queue is read.
     pub(super) deposits: BTreeMap<GroupKey, Paid>,
-    /// The Gwei in the deposit queue for each validator in `validators`, even one that is not in the cluster lock.
+    /// The total Gwei in the deposit queue for each validator in the `validators` field. Unlike `deposits`, this also covers validators
+    /// outside the cluster lock, such as the source of a consolidation. `None` until the queue has been read.
     pub(super) top_ups: Option<BTreeMap<GroupKey, u64>>,
     /// Maps the source of each pending consolidation to its target.
     pub(super) consolidations: Option<BTreeMap<ValidatorIndex, ValidatorIndex>>,

@@ -42,11 +42,14 @@ impl ChainView {
 }
 
 impl Request {
-    /// Checks the request against each beacon node separately. Every beacon node with a recent head must accept the request and yield the
-    /// same transactions. For a top-up or consolidation, which moves funds into a validator, every configured beacon node must confirm the
-    /// request.
+    /// Checks the request against each beacon node separately. The check must pass, and yield the same transactions, on every beacon node
+    /// that has a recent head. There must be at least one.
+    ///
+    /// A beacon node that is unreachable or behind normally just adds a warning. For a top-up or consolidation it is an error: wrong data
+    /// about the receiving validator would lose the funds, and the missing beacon node may be the only honest one.
     ///
     /// # Errors
+    ///
     /// Returns a message that explains why the request must not be sent.
     pub async fn check_on_chain(
         &self,

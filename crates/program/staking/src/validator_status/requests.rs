@@ -61,7 +61,8 @@ pub enum Action {
 pub struct Request {
     /// What to do.
     pub action: Action,
-    /// The validators to act on. Only the sources of a consolidation may be outside the cluster.
+    /// The validators that `action` applies to. They must belong to the cluster, except in a consolidation. There they are the sources, and
+    /// the target is given in `Action::Consolidate`.
     pub validators: Vec<Named>,
     /// The value of `--stake-goes-to`, which confirms the withdrawal address of the validator that receives the funds. It is required if
     /// that address differs from the one in the cluster lock, or from that of a consolidation's source validator.

@@ -54,10 +54,11 @@ pub fn summaries(
     lock.validators.iter().enumerate().map(summary).collect()
 }
 
-/// Returns the validator's deposits that are still queued. Deposits count as credited once the balance has grown by their amount since the
+/// Returns the validator's deposits that are still queued. A deposit counts as credited once the balance has grown by its amount since the
 /// queue was read.
 ///
-/// Returns `None` if the queue has not been read, or if the balance has grown by more than all the deposits that were in it.
+/// Returns `None` if the queued deposits are unknown. Either the queue has not been read, or the copy is outdated: the balance has grown by
+/// more than all the deposits in it.
 pub(super) fn still_queued<'a>(facts: &'a Facts, key: &GroupKey) -> Option<&'a [(u64, Epoch)]> {
     let paid = facts.deposits.get(key)?;
     let balance = facts.validators.get(key).map_or(0, |known| known.balance);

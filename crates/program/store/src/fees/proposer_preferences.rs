@@ -102,8 +102,8 @@ impl PreferenceStore {
         GasLimits { registered, wanted }
     }
 
-    /// Stores the signed proposer preferences, and returns the preferences to send. If preferences for the same proposal were stored
-    /// earlier, returns the earlier ones instead. Blocks on disk I/O.
+    /// Stores fully signed proposer preferences, and returns the ones to publish. If a proposal already has stored preferences, returns
+    /// those instead, because the network accepts only the first. Blocks on disk I/O.
     pub fn publish(
         &self,
         complete: Vec<(GroupKey, SignedProposerPreferences)>,

@@ -27,7 +27,10 @@ pub(super) struct Declaration {
 }
 
 impl Declaration {
-    /// Whether the file can be renamed after its import. Renaming ensures that the file is never imported into a second ledger.
+    /// Whether this signing history file can be renamed to mark it as imported. That fails in a read-only directory, or if the file is a
+    /// mount point.
+    ///
+    /// If false, never create a ledger from the file. Should that ledger be lost, the node would rebuild it from the outdated history.
     pub(super) fn can_be_marked_imported(&self) -> bool {
         self.marking_error.is_none()
     }

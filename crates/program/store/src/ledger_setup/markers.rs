@@ -1,13 +1,13 @@
-//! Two marker files that make a restarted node resume an unfinished safety check. Each is written next to the ledger when a node first
-//! starts.
+//! Two marker files that make a restarted node resume an unfinished safety check. They are stored next to the ledger, and written only if a
+//! node's first start needs that check.
 //!
-//! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with these keys. So at its
-//! first start, the node watches for such attestations. A restart only resumes an unfinished check. A new check would mistake the cluster's
-//! own attestations for another client's.
+//! **Doppelganger check.** If the key shares were split from existing keys, another client may still attest with those keys. So at its
+//! first start, the node watches for such attestations. After a restart, the node continues this check if it was unfinished, but never
+//! begins a new one. A new check would mistake the cluster's own attestations for another client's.
 //!
 //! **After Charon.** Charon keeps no ledger, so a new ledger in its directory is missing Charon's signatures. While this marker exists, the
-//! node signs only after the last epoch and slot that Charon could have signed. The node also ignores `--trust-ledger` until its peers have
-//! confirmed that the ledger is up to date.
+//! node signs only after the last epoch and slot that Charon could have signed. It also waits for its peers to confirm that the ledger is
+//! up to date, even with `--trust-ledger`, which normally skips that wait.
 
 use std::path::PathBuf;
 
@@ -124,9 +124,11 @@ pub fn remove_doppelganger_marker(data: &DataDirectory) -> Result<(), Error> {
     directory::remove_durably(&data.path(names::KEYS_WATCHED))
 }
 
-/// Whether the history's last attestation is before the current epoch. Such a history is assumed to come from another client, which may
-/// still be running, so the keys need a doppelganger check. A history that reaches the current epoch or later probably comes from this
-/// cluster.
+/// Whether the history's last attestation is before the current epoch. Such a history is assumed to be an export from another client, which
+/// may still be running, so the keys need a doppelganger check.
+///
+/// A history that reaches the current epoch or later probably comes from this cluster. For example, a resharing writes one that ends at the
+/// future epoch in which the new key shares take over.
 fn has_only_past_attestations(history: &Interchange, now: Epoch) -> bool {
     last_target_of_any_validator(history).is_some_and(|last| last < now)
 }

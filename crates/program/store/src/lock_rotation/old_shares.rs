@@ -34,10 +34,13 @@ pub struct OldShares {
 }
 
 impl OldShares {
-    /// Lists the node's archived keystores. Skips any archive of `present`, the current cluster lock, because those key shares are still in
-    /// use, unless the operator has left the cluster.
+    /// Lists the node's archived keystores.
+    ///
+    /// An archive of `present`, the current cluster lock, is skipped because its key shares are still in use. If the operator has left the
+    /// cluster, that archive is listed too.
     ///
     /// # Errors
+    ///
     /// A directory cannot be read.
     pub fn all(data: &DataDirectory, present: Root) -> Result<Vec<OldShares>, Error> {
         let path = data.path(names::PREVIOUS_LOCKS);
@@ -84,7 +87,7 @@ fn last_epoch(archive: &Path) -> Option<Epoch> {
 }
 
 /// Deletes the key cache of expired key shares. The cache is useless without their keystores, so a failure is only logged and does not stop
-/// the switch.
+/// the switch to the new cluster lock.
 pub(super) fn discard_key_cache(data: &DataDirectory) {
     if let Err(why) = custody::remove_key_cache(&data.path(names::KEY_CACHE)) {
         tracing::warn!(target: LOG_TARGET, topic = "change", %why, help = "delete it manually", "Failed to delete the key cache of the old key shares");

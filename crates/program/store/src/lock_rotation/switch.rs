@@ -151,10 +151,13 @@ impl Switching<'_> {
         Ok(())
     }
 
-    /// Deletes the pending exits that must not survive the switch.
+    /// Deletes the pending exits that must not carry over to the new cluster lock.
     ///
     /// Before the switch, the node copied each pending exit and signed the copy with the new key shares. A copy is deleted if its original
-    /// has been cancelled since then. If the new lock lowers the threshold, `keep_exits` is false and all copies are deleted.
+    /// has been cancelled since then.
+    ///
+    /// If the new lock lowers the threshold, `keep_exits` is false and all copies are deleted. Otherwise fewer operators could complete an
+    /// exit than were required when this operator signed it.
     fn delete_unwanted_exits(&self, keep_exits: bool) -> Result<(), Error> {
         let originals = ExitStore::partial(&self.paths.data);
         self.lock_rotation.exits().discard(|key, copy| {

@@ -163,11 +163,11 @@ impl Settings {
         differences
     }
 
-    /// Returns two strings for a warning about the `affected` validators: their description, and a `--validators` flag for the command that
-    /// fixes the difference.
+    /// Returns two strings for a warning that a proposer config differs from the cluster's settings: a phrase that names the `affected`
+    /// validators, and a `--validators` flag for the suggested command.
     ///
-    /// The flag selects the first affected validator. It is empty if all validators are affected and have the same value in the proposer
-    /// config, because one command then fixes them all.
+    /// If all validators are affected and have the same value in the proposer config, one command fixes them all, so the flag is empty.
+    /// Otherwise they may need different commands, and the flag selects only the first.
     fn scope<T: PartialEq>(&self, affected: &[(&ValidatorSettings, T)]) -> (String, String) {
         let (first, value) = &affected[0];
         if affected.len() == self.validators.len() && affected.iter().all(|(_, other)| other == value) {

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::message::{Alert, Message, State};
 use super::situation::{Concern, Situation, new_stage};
 
-/// A problem that has not been reported yet is forgotten once it has been absent for this many seconds. If it returns sooner, its duration
-/// keeps counting from where it stopped. So a node in a crash loop still triggers an alert.
+/// A problem must last for some time before it triggers an alert. That timer is reset only once the problem has been absent for this many
+/// seconds. After a shorter gap, the timer continues from where it stopped, so a node in a crash loop still triggers an alert.
 const FORGOTTEN_AFTER_S: u64 = 60;
 
 /// How many seconds a problem must be gone before it is reported as resolved, indexed by its number of relapses.
@@ -36,7 +36,8 @@ const BURST: u64 = 20;
 const MINOR_PROBLEM_BURST: u64 = 15;
 const EVENT_BURST: u64 = 8;
 
-/// The rate limiter allows one more message after this many seconds. That is at most 200 a day, and ntfy.sh allows 250.
+/// The rate limiter allows one more message after this many seconds, or 180 a day. With the `BURST` of 20, that is at most 200 a day.
+/// ntfy.sh allows 250.
 const REFILL_S: u64 = 480;
 
 /// The record of sent alerts. It is stored on disk, so that a restarted node repeats no alert and still reports when a problem is resolved.

@@ -209,10 +209,10 @@ fn epoch_s(spec: &Spec) -> u64 {
     spec.slots_per_epoch * spec.slot_duration_ms / 1_000
 }
 
-/// Returns the problems to report if this node or its peers take too long to start.
+/// Returns the problems to report if this node or its peers take too long to start. This node's slow start has its own alert key.
 ///
-/// Slow peers are reported under the same alert key as a cluster outage. This keeps an existing outage alert open until the restarted nodes
-/// sign.
+/// Slow peers use the alert key of a cluster outage. If nodes restart during an outage, its alert therefore stays open until they sign
+/// again, instead of being reported as resolved too early.
 fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<Concern> {
     let debounce_s = START_EPOCHS * epoch_s(spec);
     let mut concerns = Vec::new();

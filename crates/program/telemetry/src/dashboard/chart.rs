@@ -23,8 +23,10 @@ pub(super) const COLOURS: [(u8, u8, u8); 13] = [
     (230, 150, 190),
 ];
 
-/// The opacity of the bars for the three steps in the attestation timing chart. The bars differ in lightness, so that nobody has to
-/// distinguish colours. The second bar is drawn on top of the third, so it appears with an opacity of 0.6.
+/// The opacity of the three bars in the attestation timing chart, which show when the attestation was fetched, agreed on and published. The
+/// bars differ in lightness, so that nobody has to distinguish colours.
+///
+/// The bars overlap, with the shorter ones on top. So the second (0.43) and the third (0.3) combine to a visible opacity of 0.6.
 const STEP_OPACITIES: [f64; 3] = [1.0, 0.43, 0.3];
 
 const AXES: RGBColor = RGBColor(125, 135, 145);

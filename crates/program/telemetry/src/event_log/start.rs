@@ -25,8 +25,11 @@ const UNSEEN: [Reason; 14] = [
     Reason::PublicationUnseen,
 ];
 
-/// Adjusts an event about a duty that began before `started`, the node's start time. If the duty was missed because this node did not
-/// receive some data or message, the reason becomes `StartedLate`. No peer is reported as absent.
+/// Adjusts an event about a duty that began before `started`, the node's start time. The node may have missed messages for such a duty, so
+/// it must not blame others:
+///
+/// - No peer is reported as absent, whatever the duty's outcome.
+/// - If the duty was missed because some data or message did not arrive, the reason becomes `StartedLate`.
 pub fn since_start(mut event: EngineEvent, started: Time, spec: &Spec) -> EngineEvent {
     let cause = |reason: Reason| if UNSEEN.contains(&reason) { Reason::StartedLate } else { reason };
     match &mut event {

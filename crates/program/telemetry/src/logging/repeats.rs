@@ -28,8 +28,8 @@ const IDENTIFYING_FIELDS: [&str; 2] = ["index", "validator"];
 /// cause can fail many duties. The exception is lines about a block, so that each block is logged.
 const OCCASIONS: [&str; 4] = ["duty", "slot", "epoch", "key"];
 
-/// The `topic` of the duty tracker's log lines. Such a line with a `slot` field is about a block, so it is not suppressed as a repeat of
-/// another slot's line.
+/// The `topic` of the duty tracker's log lines. The tracker adds a `slot` field only to lines about a block. Every block should be logged,
+/// so such lines do not count as repeats if their slots differ.
 const TRACKER: &str = "tracker";
 
 /// The start of the ephemeral port range. These ports differ for each connection, so they do not make a line distinct.

@@ -18,7 +18,8 @@ use super::{OfDuty, OfPeer, delay_s, of, short_histogram};
 const PROTOCOL: &str = "/charon/consensus/qbft/2.0.0";
 const TIMER: &str = "eager_dlinear";
 
-/// The leader index reported for a round without a leader.
+/// The leader index reported for a round without a leader. In Phalanx's fast consensus protocol, round 1 of some duties has none: each node
+/// votes for its own value.
 const NO_LEADER: i64 = -1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -68,9 +69,10 @@ pub(super) struct ConsensusMetrics {
     is_fast: Gauge,
     is_old: Family<OfNode, Gauge>,
     needs_full_blocks: Family<OfNode, Gauge>,
-    /// The number of rounds that the latest decision took, ignoring rounds that cost no time. If the fast protocol decides within the first
-    /// round's timeout, the value is 1, whatever the actual round number. Only the health checks use this gauge, so it is not exported to
-    /// Prometheus.
+    /// The number of consensus rounds that the latest decision took, for the health checks. It is not exported to Prometheus.
+    ///
+    /// Phalanx's fast consensus protocol can skip rounds without waiting for their timeouts. So if it decides within the first round's
+    /// timeout, the value is 1, whatever the actual round number.
     costly_rounds: Family<OfDuty, Gauge>,
 }
 
@@ -186,8 +188,10 @@ impl ConsensusMetrics {
         }
     }
 
-    /// Returns the number of consensus rounds in the latest decision for this kind of duty. Returns 1 if the fast protocol decided within
-    /// the first round's timeout, because any rounds that it skipped cost no time.
+    /// Returns the number of consensus rounds in the latest decision for this kind of duty, or 0 if there has been none.
+    ///
+    /// Phalanx's fast consensus protocol can skip rounds without waiting for their timeouts. So if it decided within the first round's
+    /// timeout, the result is 1, whatever the actual round number.
     pub(super) fn costly_rounds(&self, kind: DutyKind) -> i64 {
         self.costly_rounds.get(&OfDuty { duty: kind.name() }).map_or(0, |rounds| rounds.get())
     }

@@ -22,8 +22,10 @@ pub(crate) struct Readings {
     pub(crate) uses_fallback: bool,
     pub(crate) has_pending_validators: bool,
     pub(crate) registration_errors: u64,
-    /// The number of consensus rounds for the latest block or for the latest attestation, whichever needed more. A decision of the fast
-    /// protocol within the first round's timeout counts as one round.
+    /// The number of consensus rounds for the latest block or the latest attestation, whichever needed more.
+    ///
+    /// Phalanx's fast consensus protocol can skip rounds without losing time. So if it decides within the first round's timeout, that
+    /// counts as one round.
     pub(crate) rounds: i64,
     /// Whether the beacon node built the latest fetched block itself.
     pub(crate) is_block_local: bool,

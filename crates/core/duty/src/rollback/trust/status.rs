@@ -22,18 +22,19 @@ pub enum TrustReason {
 /// The progress of the rollback check while the node does not yet trust its ledger, and when signing will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartCheck {
-    /// How many peers have reported the highest epochs and slot that they saw this node sign. A peer counts only if it has stayed in
-    /// contact with this node since at least one epoch before the check began.
+    /// How many peers have given a useful reply about what they saw this node sign. A reply is useful if the peer's record has no gaps
+    /// since at least one epoch before the rollback check began. A peer with a shorter record may have missed recent signatures.
     pub response_count: usize,
     /// How many peers must respond for the ledger to be trusted.
     pub needed: usize,
     /// Whether peers' clocks and the beacon node's head have confirmed the time.
     pub is_time_confirmed: bool,
-    /// The first slot for which the node signs a block. This assumes the worst case, in which no more peers reply to the rollback check's
-    /// queries.
+    /// The first slot for which the node may sign a block. For earlier slots, it may already have signed a block that the ledger has lost.
+    ///
+    /// This assumes that no more peers reply. Their reports of what this node has signed can allow an earlier slot.
     pub blocks_from: Slot,
-    /// The first epoch in which the node may sign attestations. At first, they also need a high enough source epoch, so that they cannot
-    /// surround an attestation that the ledger has lost. That restriction ends in the epoch `all_from`.
+    /// The first epoch in which the node may sign attestations. Until the epoch `all_from`, an attestation's source epoch must be at least
+    /// the highest source that the ledger could have lost. A lower source could surround a lost attestation.
     pub votes_from: Epoch,
     /// The first epoch in which the node may sign attestations with any source epoch. Before this epoch, the rollback check rejects a low
     /// source, because the attestation could surround one that the ledger has lost.

@@ -45,11 +45,12 @@ struct JsonBlock<'a> {
 /// Encodes an unsigned block as a header followed by SSZ. The header has the fork and the `BlockForm`, such as full or blinded. The decoder
 /// also accepts JSON.
 ///
-/// A locally built Gloas block is encoded with its payload, but never with its blobs. The node whose beacon node built the block publishes
-/// the blobs.
+/// A locally built Gloas block is never encoded with its blobs. The node whose beacon node built the block publishes them. The encoding of
+/// the payload depends on `proposal`:
 ///
-/// That node may leave out the payload too. An `EnvelopeSummary`, with the payload envelope's root and fee recipient, then precedes the
-/// block.
+/// - Normally the payload is included.
+/// - If that node has blinded the block for consensus and kept the payload (`BlockForm::Held`), it is left out. An `EnvelopeSummary`, with
+///   the payload envelope's root and fee recipient, then precedes the block.
 pub(crate) fn encode_value(proposal: &Proposal) -> Vec<u8> {
     if !proposal.is_payload_held() {
         return [&plain_header(proposal)[..], proposal.without_blobs().to_ssz()].concat();
@@ -98,8 +99,10 @@ fn summary(bytes: &[u8]) -> Option<(EnvelopeSummary, &[u8])> {
 /// a whole block starts with its fork number or with JSON.
 const ROOT_MARK: &[u8] = b"root";
 
-/// Encodes a signature over a bare block root as `ROOT_MARK`, slot, root and signature. This encoding appears only in recordings of the
-/// engine's inputs.
+/// Encodes a block signature that comes with only the block's root, as `ROOT_MARK`, slot, root and signature.
+///
+/// Used only in the duty traces that the node writes to disk for `phalanx replay`. It is never sent to peers: Charon's protocol needs the
+/// whole block, and the fast protocol has its own encoding.
 pub(crate) fn encode_root(slot: Slot, root: Root, signature: SignatureBytes) -> Vec<u8> {
     [ROOT_MARK, &slot.0.to_le_bytes(), &root.0, signature.as_bytes()].concat()
 }

@@ -30,8 +30,10 @@ pub(crate) struct SyncServer {
 pub(crate) const PER_SECOND: u32 = 20;
 pub(crate) const BURST: u32 = 40;
 
-/// What this node's response to the peer's last ceremony step report said: that this node has aborted (`Abort`), that it acknowledges the
-/// peer's shutdown (`Goodbye`), or neither. The response counts as received once the peer sends another report or closes the stream.
+/// What this node said in its last response to a peer's progress report. `Abort` means that this node has aborted the ceremony. `Goodbye`
+/// acknowledges the peer's shutdown. `Nothing` is any other response.
+///
+/// The response counts as received once the peer sends another report or closes the stream.
 #[derive(Clone, Copy)]
 enum LastResponse {
     Nothing,

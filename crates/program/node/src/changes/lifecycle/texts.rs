@@ -31,8 +31,8 @@ const KEPT: &str = "This node is keeping its old key shares in former-locks. Kee
 
 /// The message shown after the old key shares have been deleted.
 ///
-/// It recommends making a new backup before destroying the old backups. An old backup holds the key that decrypts the encrypted copy of the
-/// current shares, which might be the only way to restore them.
+/// It recommends making a new backup before destroying the old ones. Until then, an old backup may be the only way to restore the current
+/// shares: the node keeps an encrypted copy of them with its peers, and the old backup holds the decryption key.
 const DELETED: &str = "All operators have backed up their current key shares, so this node has deleted its old ones. Run `phalanx backup`. Then destroy \
      all earlier backups and any old keystores in a validator client or remote signer. Ask operators who have left to run `phalanx \
      keys drop-former`.";
@@ -230,7 +230,8 @@ impl Texts {
         }
     }
 
-    /// Warns if the new key shares cannot sign the pending exits. The operator has to sign them again after the switch.
+    /// Warns if the node failed to re-sign its pending exits with the new key shares. Those exits will not carry over, so the operator has
+    /// to sign them again after the key rotation.
     fn show_exit_failure(&mut self, jobs: &Jobs) {
         let failure =
             jobs.failures().find(|(action, _)| matches!(action, Action::Keys(KeyAction::CarryExits(_))));
@@ -241,8 +242,10 @@ impl Texts {
         }
     }
 
-    /// Updates the status with whether the operator should make a new backup. Logs a warning that a backup is needed in that case, and also
-    /// after the old key shares are deleted.
+    /// Updates the status with whether the operator should make a new backup, and logs a warning if so.
+    ///
+    /// Also warns after the old key shares have been deleted. The earlier backups should then be destroyed too, so the operator needs a new
+    /// one first.
     fn show_backups(&mut self, snapshot: &Snapshot, jobs: &Jobs) {
         let recovery = Arc::clone(&self.recovery);
         let disk = &snapshot.disk;

@@ -7,7 +7,8 @@ use reconfiguration::Evidence;
 use reconfiguration::share_bundle::{Label, ShareBundle};
 use serde::{Deserialize, Serialize};
 
-/// The name and version of the recovery protocol on the wire. Released nodes use this name, so it must stay.
+/// The wire name and version of the recovery protocol, in which nodes exchange share bundles and proofs that a cluster lock was replaced.
+/// Earlier releases use this name, so it must not change.
 pub(super) const SUBPROTOCOL: &str = "line/1";
 
 pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 2 << 20, response_bytes: 2 << 20 };

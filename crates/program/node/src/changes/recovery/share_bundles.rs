@@ -136,11 +136,11 @@ impl ShareBundles {
         Some(part)
     }
 
-    /// Checks whether the peer stores one of our share bundles (encrypted copies of our key shares), and downloads the bundle to verify its
-    /// signature. Does nothing if we already know of one.
+    /// Checks whether the peer stores one of this node's share bundles (encrypted copies of its key shares). Downloads the bundle to verify
+    /// its signature. Does nothing if this node already knows that such a bundle exists.
     ///
-    /// A backup that the operator has discarded may still be able to decrypt an existing bundle, so the node must find and replace that
-    /// bundle. A restored node has lost its own copy, and can only learn of it from a peer.
+    /// A backup that the operator has discarded may still be able to decrypt an existing bundle. The node prevents that by overwriting the
+    /// bundle, so it must know that there is one. A restored node has lost its own copy, and can only find out from a peer.
     pub(super) async fn detect_own_bundle(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let knows_of_own_bundle =
             self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
@@ -247,10 +247,10 @@ impl ShareBundles {
         Ok(ShareBundle::parse(json.as_bytes()).ok_or("the key process returned a corrupt share bundle")?)
     }
 
-    /// Returns status text on how many peers store this node's share bundle for the `latest` lock. `labels` lists the bundles on this
-    /// node's disk.
+    /// Returns status text on whether the operator's older backups still work. They lack the latest key shares, so a node restored from one
+    /// must fetch its share bundle from a peer. The text says how many peers store that bundle.
     ///
-    /// An older backup does not contain the latest key shares, so a node restored from it has to fetch its bundle from a peer.
+    /// `labels` lists the bundles on this node's disk. Returns `None` if it has no bundle of this node for the `latest` lock.
     pub(crate) fn text(&self, latest: &LockSummary, labels: &[Label]) -> Option<String> {
         let label = *labels.iter().find(|label| label.node == self.me && label.is_of(latest))?;
         let receipts = self.receipts.lock();

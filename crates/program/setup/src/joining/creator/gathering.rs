@@ -22,11 +22,13 @@ use crate::joining::{
     AgreedDefinition, Connection, FAREWELL, Operator, Progress, decided, failed, listed, places,
 };
 
-/// Capacity of the queue of rejected connections. An overflow is harmless, because a rejected peer reconnects.
+/// Capacity of the queue that reports the peer IDs of rejected connections. The creator watches it because an invitee that connects with
+/// its own node key has confirmed the configuration. An overflow is harmless, because the peer reconnects and is reported again.
 const REFUSED: usize = 64;
 
-/// How long the creator's node keeps responding to the invitees when its own operator cannot be prompted to confirm. This lets the invitees
-/// get the verification code too.
+/// How long the creator's node keeps serving the invitees after it fails to get its own operator's confirmation, for example because there
+/// is nobody to prompt. The invitees need this time to fetch the node list, from which they compute the verification code. The node then
+/// fails with the error.
 const UNDECIDED: Duration = Duration::from_secs(10);
 
 /// How long to wait for the last response to be sent before shutting down the host.
@@ -93,8 +95,8 @@ enum Admission {
 enum Next {
     /// All operators have confirmed, so the ceremony starts.
     Ceremony,
-    /// Notify these operators, who are already waiting in the key ceremony, that setup was aborted. That takes the ceremony's network host,
-    /// which cannot start until the server for join requests has freed the port.
+    /// Notify these operators, who are already waiting in the key ceremony, that setup was aborted. They can only be reached through the
+    /// ceremony's network host. It uses the same port as the server for join requests, so that server must be shut down first.
     CallOff(BTreeSet<PeerIndex>),
 }
 
@@ -123,8 +125,8 @@ struct Gathering<'a> {
     /// Set if this operator can neither confirm nor decline the cluster configuration, for example because there is nobody to prompt. Holds
     /// the resulting error and a deadline.
     ///
-    /// The error is delayed until the other operators have received the full node list, so that they can still see the verification code,
-    /// or until the deadline.
+    /// Returning the error stops this node, but the other operators need its full node list to compute the verification code. So the error
+    /// is held back until they all have the list, or the deadline passes.
     undecided: Option<(Error, Instant)>,
     /// When the node stops trying to notify the others that setup was aborted.
     farewell_ends: Option<Instant>,
@@ -275,8 +277,11 @@ impl Gathering<'_> {
         Ok(None)
     }
 
-    /// Winds down an aborted setup, and returns the final error as soon as all operators have been notified of the abort. `began` is when
-    /// this node started serving join requests.
+    /// Performs one step of notifying the other operators that setup was aborted. Returns the final error once all have been notified, the
+    /// time for that has run out, or `is_stopped` says that this node must stop now.
+    ///
+    /// Returns `Next::CallOff` if operators that are already in the key ceremony should be notified next. That interrupts the server for
+    /// join requests, which started at `began`. So if other operators still have to be notified, the server first gets to run for `ROUND`.
     fn take_leave(
         &mut self,
         operator: &mut dyn Operator,

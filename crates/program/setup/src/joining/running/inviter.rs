@@ -189,8 +189,12 @@ impl Inviter {
         Ok(())
     }
 
-    /// Updates the stored invitation, and returns it if the node can accept join requests for it. A new invitation gets this node's
-    /// addresses and relays. An invitation that has ended is deleted.
+    /// Updates the stored invitation, and returns it if it is ready for join requests.
+    ///
+    /// A new invitation gets this node's addresses and relays. It does not become ready if there are none. An expired invitation is
+    /// deleted, unless the change that it led to is still open or was agreed.
+    ///
+    /// Also returns `None` if another process has locked the stored suggestions, or if `found` is no longer the stored invitation.
     fn complete(
         &self,
         stored: &mut StoredPool,

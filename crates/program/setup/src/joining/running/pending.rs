@@ -104,7 +104,8 @@ impl PendingInvitation {
         }
     }
 
-    /// Returns the key that the joining node connects with.
+    /// Returns the temporary private key that the joining node connects with, instead of its own identity key. Both sides derive it from
+    /// the invitation's secret and the `inviter`'s public key.
     pub(super) fn key(&self, inviter: &NodePublicKey) -> NodeKey {
         invitation::key(inviter, OF_RUNNING_CLUSTER, &self.secret)
     }

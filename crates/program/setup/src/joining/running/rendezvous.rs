@@ -30,8 +30,8 @@ const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The minimum interval at which a peer may ask this node to relay for a different joining node. The previous joining node stays admitted
-/// for a moment, and only a few can be admitted at once.
+/// How long a peer must wait before asking this node to relay for a different joining node. This node accepts only a few joining nodes at
+/// once, and the previous one keeps its place for a moment. So a peer that switched faster could use up all places.
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
 
 /// Maximum number of peers that an invitation lists as relays. Each makes the invitation longer.
@@ -161,8 +161,11 @@ impl Rendezvous {
             .collect()
     }
 
-    /// Keeps asking cluster peers to accept connections from `guest`, the joining node, because their permission expires. Only the peers
-    /// that are listed in `relays` are asked.
+    /// Keeps asking cluster peers to accept connections from `guest`, the joining node, because each request is valid only for a short
+    /// time.
+    ///
+    /// Cluster peers can act as relays for the guest. Only those in `relays`, the invitation's relay list, are asked, because the guest
+    /// knows no others.
     pub(super) async fn hold_open(&self, guest: &NodePublicKey, relays: &[RelaySource]) -> Infallible {
         loop {
             let named =
