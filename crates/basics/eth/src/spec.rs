@@ -68,7 +68,7 @@ pub struct ForkWithoutBlocks {
 /// The times within a slot at which duties are due, in basis points of the slot duration (1 to 10,000).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DueTimes {
-    /// `ATTESTATION_DUE_BPS`.
+    /// When attestations are due, in basis points of the slot (`ATTESTATION_DUE_BPS`).
     pub attestation_bps: u64,
     /// When aggregate attestations are due, in basis points of the slot (`AGGREGATE_DUE_BPS`).
     pub aggregate_bps: u64,
@@ -113,7 +113,7 @@ pub struct Spec {
     pub slots_per_epoch: u64,
     /// The number of epochs for which a sync committee serves. Never zero.
     pub epochs_per_sync_committee_period: u64,
-    /// `SHARD_COMMITTEE_PERIOD`: epochs for which a validator must have been active before it may exit.
+    /// The number of epochs for which a validator must have been active before it may exit (`SHARD_COMMITTEE_PERIOD`).
     pub shard_committee_period: u64,
     /// All known forks in order, the first at epoch 0. Includes forks that are not scheduled.
     pub forks: Vec<ScheduledFork>,

@@ -13,7 +13,7 @@ use crate::{Lock, Network, NodeKey, deposit};
 pub struct Artefact {
     /// The path, relative to the node's directory.
     pub path: String,
-    /// The Unix permissions.
+    /// The file's Unix permission bits.
     pub mode: u32,
     /// The content, which may be secret.
     pub bytes: Zeroizing<Vec<u8>>,

@@ -38,10 +38,10 @@ pub(crate) fn amounts(given: &[u64], compounding: bool) -> Result<Vec<u64>, Erro
 /// The balance of a validator that is not active yet, in Gwei.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Balance {
-    /// The actual balance.
+    /// The actual balance, in Gwei.
     pub actual: u64,
-    /// The effective balance, which must reach 32 ETH for activation. It rises in whole ETH, and only once the actual balance exceeds it by
-    /// more than 1.25 ETH. So depositing 1 ETH on top of 31 changes nothing.
+    /// The effective balance, in Gwei. It must reach 32 ETH for activation. It rises in whole ETH, and only once the actual balance exceeds
+    /// it by more than 1.25 ETH. So depositing 1 ETH on top of 31 does not raise it.
     pub effective: u64,
 }
 

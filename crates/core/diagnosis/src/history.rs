@@ -55,7 +55,7 @@ pub struct ChainValidator {
     pub key: PublicKeyBytes,
     /// The validator's status, using the Beacon API's names.
     pub status: &'static str,
-    /// The validator's balance.
+    /// The validator's balance, in Gwei.
     pub balance_gwei: u64,
     /// Whether the validator has duties.
     pub is_active: bool,

@@ -91,7 +91,8 @@ impl SharesFacts {
         is_outdated && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_TIMEOUT_S)
     }
 
-    /// Whether a restored node has received its new key shares, and is about to restart with them.
+    /// Whether a node restored from a backup has fetched its current key shares from a peer, and is about to restart with them. A restored
+    /// node needs to fetch them if the cluster has reshared since the backup.
     pub(crate) fn has_just_fetched(&self) -> bool {
         let can_switch =
             matches!(self.state, SharesState::HandingOver(_)) && self.next_lock_failure.is_none();

@@ -140,7 +140,7 @@ pub struct Validator {
     pub key: String,
     /// The validator's status, as named by the Beacon API.
     pub status: String,
-    /// The validator's balance.
+    /// The validator's balance, in Gwei.
     pub balance_gwei: u64,
     /// Whether the validator is slashed.
     pub is_slashed: bool,

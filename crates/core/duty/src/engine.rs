@@ -71,9 +71,9 @@ const JOB_TIMEOUT_SLOTS: u64 = 2;
 pub struct Holdings {
     /// The number of epochs whose duties are known.
     pub epochs: usize,
-    /// Duties with a consensus instance.
+    /// The number of duties that have a consensus instance.
     pub agreements: usize,
-    /// Values that the consensus instances hold.
+    /// The total number of values that the consensus instances hold.
     pub values: usize,
     /// Total encoded size of the consensus values, in bytes.
     pub bytes: usize,
@@ -81,7 +81,7 @@ pub struct Holdings {
     pub collections: usize,
     /// The total number of partial signatures that the engine is holding.
     pub partials: usize,
-    /// Requests of the validator client that wait for a response.
+    /// The number of validator client requests that are waiting for a response.
     pub requests: usize,
     /// The number of worker jobs in progress, such as verifying or combining signatures.
     pub jobs: usize,

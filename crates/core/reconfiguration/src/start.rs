@@ -87,7 +87,7 @@ impl FirstUse {
 pub struct Circumstances {
     /// Whether the operator has passed `--trust-ledger`.
     pub operator_trusts_ledger: bool,
-    /// The value of `--doppelganger-epochs`.
+    /// The number of epochs that the doppelganger check lasts (`--doppelganger-epochs`). Zero skips the check.
     pub doppelganger_epochs: u64,
     /// Whether this is the first start with new key shares.
     pub has_new_shares: bool,

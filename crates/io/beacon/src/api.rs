@@ -118,24 +118,24 @@ pub struct Syncing {
 /// A beacon node's peer counts, as returned by `GET /eth/v1/node/peer_count`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerCount {
-    /// Peers with an open connection.
+    /// The number of connected peers.
     #[serde(with = "eth::quoted_u64")]
     pub connected: u64,
-    /// Peers being dialled.
+    /// The number of peers being dialled.
     #[serde(
         default,
         serialize_with = "eth::quoted_u64::serialize",
         deserialize_with = "eth::optional::or_zero"
     )]
     pub connecting: u64,
-    /// Peers known but not connected.
+    /// The number of known peers that are not connected.
     #[serde(
         default,
         serialize_with = "eth::quoted_u64::serialize",
         deserialize_with = "eth::optional::or_zero"
     )]
     pub disconnected: u64,
-    /// Peers being disconnected.
+    /// The number of peers being disconnected.
     #[serde(
         default,
         serialize_with = "eth::quoted_u64::serialize",

@@ -106,7 +106,7 @@ pub enum Problem {
     TimedOut(Duration),
     /// The endpoint responded with an HTTP error status.
     Status {
-        /// The HTTP status.
+        /// The HTTP status code.
         code: u16,
         /// The message from the error body, shortened.
         message: String,

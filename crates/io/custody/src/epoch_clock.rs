@@ -12,7 +12,7 @@ pub struct EpochClock {
     pub genesis_time: u64,
     /// Duration of a slot, milliseconds; never zero.
     pub slot_duration_ms: u64,
-    /// Slots in an epoch; never zero.
+    /// The number of slots per epoch. Never zero.
     pub slots_per_epoch: u64,
 }
 

@@ -64,7 +64,7 @@ pub enum SignerError {
     Failed {
         /// The signer's URL.
         signer: String,
-        /// The HTTP status.
+        /// The HTTP status code of the signer's response.
         status: u16,
         /// The signer's error message.
         message: String,
@@ -75,7 +75,7 @@ pub enum SignerError {
     LacksGloas {
         /// The signer's URL.
         signer: String,
-        /// The HTTP status.
+        /// The HTTP status code of the signer's response.
         status: u16,
         /// The signer's error message.
         message: String,

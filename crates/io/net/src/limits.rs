@@ -50,7 +50,7 @@ pub struct Limits {
     /// Maximum queued bytes per peer and message class, including all consensus values that the messages refer to. When the queue is full,
     /// the message that expires first is dropped.
     pub outbox_bytes: usize,
-    /// Messages sent in parallel per peer and message class.
+    /// The maximum number of messages sent in parallel, per peer and message class.
     pub parallel_sends: usize,
     /// The sustained rate limit per peer and message class. Every 64 KiB counts as an extra message.
     pub messages_per_second: u32,
@@ -89,7 +89,8 @@ pub struct Limits {
     pub ping_failures: u32,
     /// The interval between requests for peer information (docs/protocol/wire.md 2.5).
     pub peer_info_interval: Duration,
-    /// Dial addresses kept per peer.
+    /// The maximum number of dial addresses kept per peer. The limit applies separately to configured addresses and to those that the peer
+    /// announces.
     pub addresses_per_peer: usize,
 }
 

@@ -22,9 +22,9 @@ pub(crate) struct QueuedMessage {
 /// How many messages were dropped, and why.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Dropped {
-    /// Messages that had expired.
+    /// The number of messages dropped because they had expired.
     pub(crate) expired: u64,
-    /// Messages dropped because the queue was full.
+    /// The number of messages dropped because the queue was full.
     pub(crate) overflowed: u64,
 }
 

@@ -122,11 +122,14 @@ impl Settings {
         Ok(())
     }
 
-    /// Leaves a setting with an empty value unset, or fails if that would be unsafe.
+    /// Leaves a setting unset because its value is empty, or fails if that would be unsafe. An empty value from an environment variable or
+    /// a config file is ignored with a warning.
     ///
-    /// Empty flags for node features are allowed, because service files use them to turn those features off. Most other empty flags are
-    /// errors. They may come from an unset shell variable, and the default could broadcast an exit instead of saving it, or open the
-    /// validator API to all.
+    /// On the command line, the flags of `phalanx run` may be empty, because service files turn features off that way. Global flags and
+    /// `--consensus-protocol` may be empty too.
+    ///
+    /// Any other empty flag is an error, and so is an empty `--data-dir` or `--vc-tls-client-ca-file`. The value may come from an unset
+    /// shell variable. Using the default could then broadcast an exit instead of saving it, or open the validator API to any client.
     fn leave_unset(&mut self, setting: Setting) -> anyhow::Result<()> {
         let name = setting.name.as_str();
         if setting.origin == Origin::Flag {

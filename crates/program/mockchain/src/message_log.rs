@@ -53,12 +53,12 @@ pub struct Counts {
     pub signatures_wrong: u64,
     /// The number of duplicate messages. These are expected, because every node of a cluster submits the same messages.
     pub duplicates: u64,
-    /// Slashable messages with valid signatures.
+    /// The number of slashable messages with valid signatures.
     pub slashable: u64,
     /// The number of validly signed attestations whose source or target is on a fork that the chain considers invalid. All of them are
     /// rejected.
     pub other_fork: u64,
-    /// Messages refused for any reason, slashable ones included.
+    /// The number of messages rejected for any reason, including slashable ones.
     pub rejected: u64,
 }
 

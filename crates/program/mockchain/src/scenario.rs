@@ -19,7 +19,7 @@ pub struct Scenario {
     pub builder: bool,
     /// Blobs in each block, at most 32. Commitments and proofs are made up but have the right size.
     pub blobs: usize,
-    /// KiB of transactions in each payload, at most 2048.
+    /// The total size of the transactions in each payload, in KiB. At most 2048.
     pub payload_kib: usize,
     /// `MAX_SEED_LOOKAHEAD`: an exit in a block of epoch `e`, or an activation at its end, takes effect in epoch `e + 1 + this`.
     /// At least 1, since the duties of the next epoch are already fixed.

@@ -66,7 +66,7 @@ pub enum Duty {
 /// The tally of performed and missed duties in one epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochTally {
-    /// The epoch.
+    /// The epoch number.
     pub epoch: u64,
     /// The epoch's tallies, by kind of duty.
     pub duties: BTreeMap<Duty, Tally>,

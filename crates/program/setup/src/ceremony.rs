@@ -94,7 +94,7 @@ pub struct Options {
     pub ledger: Option<LedgerControl>,
     /// A running cluster's fee recipient overrides, which are carried over to the output directory.
     pub fee_files: Option<FeeFiles>,
-    /// The chain's slots per epoch. Needed because new shares take effect at an epoch boundary.
+    /// The number of slots per epoch. Needed because new key shares take effect at an epoch boundary.
     pub slots_per_epoch: u64,
     /// How long to wait at each stage. After that the node stops, and can resume later.
     pub timeout: Duration,

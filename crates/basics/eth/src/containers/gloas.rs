@@ -178,7 +178,7 @@ pub struct ExecutionPayload {
     /// The block's gas limit.
     #[serde(with = "quoted_u64")]
     pub gas_limit: u64,
-    /// The gas used by the block's transactions.
+    /// The amount of gas used by the block's transactions.
     #[serde(with = "quoted_u64")]
     pub gas_used: u64,
     /// The block's Unix timestamp, in seconds.
@@ -194,7 +194,7 @@ pub struct ExecutionPayload {
     pub transactions: ProgressiveList<ProgressiveBytes>,
     /// The withdrawals that the block pays out.
     pub withdrawals: ProgressiveList<Withdrawal>,
-    /// The blob gas used by this block.
+    /// The amount of blob gas used by this block.
     #[serde(with = "quoted_u64")]
     pub blob_gas_used: u64,
     /// The accumulated blob gas that earlier blocks used above the target.

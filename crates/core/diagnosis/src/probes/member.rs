@@ -146,8 +146,10 @@ impl Member {
         })
     }
 
-    /// Returns the sandbox finding. A running node's own report takes precedence, because a service may have a different system call filter
-    /// than this command.
+    /// Reports whether the node's networking code is sandboxed.
+    ///
+    /// If the node is running, its reported sandbox status takes precedence over this command's own check. A node that runs as a service
+    /// may have a different system call filter than this command.
     fn confinement(&self) -> Finding {
         let is_confined = self.running_node.as_ref().and_then(|node| node.metrics.is_confined);
         let (level, text) = match (is_confined, &self.confinement) {

@@ -25,7 +25,8 @@ pub(crate) struct RoundTimeout {
     remembered: u32,
     /// The number of rounds in which the timeout has expired.
     exhausted: u32,
-    /// f + 1. Any this many consecutive leaders include an honest one.
+    /// The number of consecutive round leaders needed to include at least one honest node. This is f + 1, where f is the number of faulty
+    /// nodes that the cluster tolerates.
     leaders: u32,
 }
 

@@ -14,7 +14,7 @@ use super::report::{BeaconReport, EndpointReport, Role};
 pub enum Harm {
     /// The cluster keeps attesting on the valid chain.
     Nothing,
-    /// The cluster stops attesting until the client is fixed. There is no permanent damage.
+    /// The cluster stops attesting until the bug in the consensus or execution client is fixed. There is no permanent damage.
     Stop,
     /// The cluster attests to the invalid fork, and cannot return from it without being slashed.
     WrongFork,

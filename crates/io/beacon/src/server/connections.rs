@@ -38,7 +38,7 @@ pub(crate) struct Connection {
 }
 
 struct State {
-    /// Requests whose responses are not yet written.
+    /// The number of requests on this connection whose responses have not been written yet.
     requests: usize,
     idle_since: Instant,
 }

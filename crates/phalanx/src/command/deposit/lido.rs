@@ -14,7 +14,7 @@ pub(super) struct Split {
     pub(super) own: Advice,
     /// How many Lido validators have no deposit yet. Their keys have to be uploaded to Lido.
     pub(super) to_upload: usize,
-    /// The lock's deposits for the validators that have to be uploaded to Lido.
+    /// The deposit data to upload to Lido. These are the cluster lock's entries for the Lido validators that have no deposit yet.
     pub(super) uploads: Vec<DepositData>,
     /// Validators that nobody should fund: a Lido validator with a partial deposit, or one that withdraws to the wrong vault.
     pub(super) stranded: Vec<GroupKey>,

@@ -55,7 +55,7 @@ pub struct Options {
     pub builder: bool,
     /// The number of blobs in each block of the embedded chain.
     pub blobs: usize,
-    /// KiB of transactions in each block of the embedded chain.
+    /// The total size of the transactions in each block of the embedded chain, in KiB.
     pub payload_kib: usize,
     /// The nodes to kill, each at the start of the given slot. Nodes are numbered from 0, and the run's slots from 1.
     pub kills: Vec<(usize, Slot)>,

@@ -50,7 +50,7 @@ pub(super) struct BlockRecord {
 pub struct Fraction {
     /// The count, out of `whole`.
     pub part: u64,
-    /// The denominator of the fraction.
+    /// The total that `part` is counted out of.
     pub whole: u64,
 }
 

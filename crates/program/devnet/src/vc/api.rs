@@ -28,7 +28,7 @@ pub enum Failure {
     /// The node responded with an error status.
     #[error("status {status}: {message}")]
     Refused {
-        /// The HTTP status.
+        /// The HTTP status code.
         status: u16,
         /// The node's error message, or the start of its response body.
         message: String,

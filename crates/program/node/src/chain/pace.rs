@@ -96,7 +96,7 @@ impl BackoffWindow {
 /// Paces one task's optional beacon node requests, so that they do not delay duties.
 pub(crate) struct Pace {
     chain: ChainClient,
-    /// The remaining request budget for this slot.
+    /// The remaining request budget for this slot. An `Effort::Lookup` request costs 1, and any other request costs 4.
     left: u32,
     /// The deadline for starting an optional request in this slot, in nanoseconds since genesis. Later requests wait for another slot.
     until_ns: i64,

@@ -11,7 +11,7 @@ const RETRY_SLOTS: u64 = 4;
 const TRIES: u64 = 3;
 
 pub(super) struct Schedule<S> {
-    /// The interval before a passed test is repeated, in slots.
+    /// The number of slots to wait before repeating a test that has passed.
     interval: u64,
     due: Slot,
     signs: Option<S>,

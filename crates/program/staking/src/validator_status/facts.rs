@@ -48,8 +48,8 @@ pub struct Facts {
 /// signature.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Paid {
-    /// The validator's balance when the chain's deposit queue was read. The growth since then shows which of the queued deposits have been
-    /// credited, without reading the queue again.
+    /// The validator's balance in Gwei when the chain's deposit queue was read. The growth since then shows which of the queued deposits
+    /// have been credited, without reading the queue again.
     pub(super) balance: u64,
     /// The withdrawal credentials that the validator will have, if it is not on chain yet.
     pub(super) credentials: Option<Hash32>,

@@ -39,7 +39,7 @@ pub struct ExecutionPayload {
     /// The block's gas limit.
     #[serde(with = "quoted_u64")]
     pub gas_limit: u64,
-    /// The gas used by the block's transactions.
+    /// The amount of gas used by the block's transactions.
     #[serde(with = "quoted_u64")]
     pub gas_used: u64,
     /// The block's Unix timestamp, in seconds.
@@ -55,7 +55,7 @@ pub struct ExecutionPayload {
     pub transactions: Transactions,
     /// The withdrawals that the block pays out.
     pub withdrawals: Withdrawals,
-    /// The blob gas used by this block.
+    /// The amount of blob gas used by this block.
     #[serde(with = "quoted_u64")]
     pub blob_gas_used: u64,
     /// The accumulated blob gas that earlier blocks used above the target.
@@ -86,7 +86,7 @@ pub struct ExecutionPayloadHeader {
     /// The block's gas limit.
     #[serde(with = "quoted_u64")]
     pub gas_limit: u64,
-    /// The gas used by the block's transactions.
+    /// The amount of gas used by the block's transactions.
     #[serde(with = "quoted_u64")]
     pub gas_used: u64,
     /// The block's Unix timestamp, in seconds.
@@ -102,7 +102,7 @@ pub struct ExecutionPayloadHeader {
     pub transactions_root: Root,
     /// The hash tree root of the block's withdrawals.
     pub withdrawals_root: Root,
-    /// The blob gas used by this block.
+    /// The amount of blob gas used by this block.
     #[serde(with = "quoted_u64")]
     pub blob_gas_used: u64,
     /// The accumulated blob gas that earlier blocks used above the target.
