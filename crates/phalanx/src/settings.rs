@@ -1,11 +1,16 @@
 //! Resolves a command's settings. No other module reads them from their sources. Each flag gets its value from the first source that sets
 //! it:
 //!
-//! ```text
-//!   command line ─► PHALANX_* ─► CHARON_* ─► --config-file, or ./phalanx.toml and ./charon.yaml
-//!                ─► phalanx.toml in the node's directory ─► fleet.toml above it ─► last-start.toml ─► the fleet's ports
-//!                ─► keys with `default-` ─► defaults
-//! ```
+//! 1. The command line.
+//! 2. `PHALANX_*` environment variables.
+//! 3. `CHARON_*` environment variables.
+//! 4. The file given with `--config-file`, or else `./phalanx.toml` and `./charon.yaml`.
+//! 5. `phalanx.toml` in the node's directory.
+//! 6. `fleet.toml` above the node's directory, which has a fleet's shared settings.
+//! 7. `last-start.toml`, which has the settings that the node last started with.
+//! 8. The ports that the fleet assigned to the node.
+//! 9. Config keys that start with `default-`, with which a package supplies its defaults.
+//! 10. The built-in defaults.
 //!
 //! The result is a single command line, which clap parses into [`Arguments`]. A setting that is given but has no effect produces a warning.
 

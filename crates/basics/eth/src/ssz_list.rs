@@ -1,9 +1,8 @@
 //! Splits SSZ lists without decoding their items, so that one invalid item does not affect the others.
 //!
-//! ```text
-//!   fixed-size items      item item item
-//!   variable-size items   12 .. ..   item item item        starts with a four-byte offset for each item
-//! ```
+//! - Fixed-size items simply follow each other.
+//! - A list of variable-size items starts with a four-byte offset for each item, which says where that item starts. The items follow. With
+//!   three items, for example, the first offset is 12.
 
 use libssz::DecodeError as SszError;
 

@@ -17,10 +17,15 @@
 //!                 └─────────────────────────────────┘
 //! ```
 //!
-//! The algorithm is from the IBFT paper: H. Moniz, "The Istanbul BFT Consensus Algorithm" (2020, arXiv 2002.03613). The messages, leaders
-//! and timers are those of Charon's `/charon/consensus/qbft/2.0.0`. Each rule cites the paper's algorithm and line that it implements, as
-//! in "algorithm 2:4". Charon's additions to the paper are adopted only where they preserve its proof: a node sends a PREPARE only after a
-//! [verdict](Input::Verdict), and no justification is ever waived.
+//! The names on the left are the main `Input` variants, and those on the right are `Output` variants. The box shows the modules that a
+//! received message passes through: `justification` checks its proof, and `ballots` stores each peer's first message per round and kind.
+//! The rules in the four modules below them then run until none applies. The caller feeds two outputs back in: it signs a `Broadcast` and
+//! passes it to `Receive`, and it responds to a `Check` with a `Verdict`.
+//!
+//! The numbered algorithms are from the IBFT paper: H. Moniz, "The Istanbul BFT Consensus Algorithm" (2020, arXiv 2002.03613). The
+//! messages, leaders and timers are those of Charon's `/charon/consensus/qbft/2.0.0`. Each rule cites the paper's algorithm and line that
+//! it implements, as in "algorithm 2:4". Charon's additions to the paper are adopted only where they preserve its proof: a node sends a
+//! PREPARE only after a [verdict](Input::Verdict), and no justification is ever waived.
 //!
 //! Two rules are specific to Phalanx, and apply only if the caller uses their inputs: [a first round without a leader](Input::PrepareOwn),
 //! and [rounds that a quorum skips](Input::Skip). docs/protocol/fast-protocol.md shows why the proof still holds.

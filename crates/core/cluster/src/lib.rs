@@ -1,16 +1,12 @@
 //! The files that define a distributed validator cluster: its operators, its validators' public keys, and the signatures that authenticate
 //! them.
 //!
-//! ```text
-//!   operators' wallets        nodes' keys          validators' keys
-//!        │ EIP-712                │ ENR                  │ split
-//!        ▼                       ▼                      ▼
-//!    Definition ──── hash ──► Lock { definition, validators { group key, share keys } }
-//!                               │ hash, signed by every share and every node
-//!                               ▼
-//!                           verify() ──► keys(), operators(), share_index()
-//!   create() makes all of it on one machine
-//! ```
+//! - A `Definition` describes the cluster. Operators sign it with their wallets (EIP-712), and each node's identity key appears in an ENR
+//!   (Ethereum Node Record).
+//! - A `Lock` holds the definition and, for each validator, its group key and the share keys that result from splitting its key. The lock's
+//!   hash covers the definition's hash, and is signed by every key share and every node.
+//! - `verify()` checks a lock. After that, read the lock with `keys()`, `operators()` and `share_index()`.
+//! - `create()` generates all of this on one machine.
 //!
 //! **Never here:** disk, clock, randomness, threads (they enter as arguments), keystores and their passwords (`custody`),
 //! sockets (`net`), BLS itself (`bls`).

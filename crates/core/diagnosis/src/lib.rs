@@ -1,10 +1,12 @@
 //! Diagnoses a node: what it observes, what that costs, and what its operator should do next.
 //!
-//! ```text
-//!   node, simulator ──► Observations ──► Facts ──► diagnose ──► Verdict, with its findings
-//!                            │                                     │
-//!                            └─► readiness, for the peers          └─► NodeStatus (/status.json) ──► commands, dashboard, alerts
-//! ```
+//! The data passes through four stages:
+//!
+//! 1. `Observations`: the node, or the simulator, records what it sees of itself, its peers and its beacon nodes. They also determine the
+//!    node's `Readiness`, which is part of what it reports to its peers about its ability to sign.
+//! 2. `Facts`: a snapshot of the node and its cluster, taken from the observations.
+//! 3. `Verdict`: the overall diagnosis and its findings, which `diagnose` computes from the facts.
+//! 4. `NodeStatus`: the status served at `/status.json`, which includes the verdict. Commands, the dashboard and alerts display it.
 //!
 //! A *finding* is something that loses money or puts it at risk. It has a cause, a consequence and one next step. Commands, the dashboard
 //! and alerts only display findings, and make no assessments of their own. The same goes for `phalanx check`, whose [`probes`] are assessed

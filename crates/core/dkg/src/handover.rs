@@ -8,6 +8,8 @@
 //! 3. Each old operator's ledger promises to sign nothing after the last epoch (PromiseHandover).
 //! 4. Only then does the operator sign the new lock.
 //! ```
+//!
+//! Here f is the number of faulty operators that the old cluster tolerates, and the *ledger* is an operator's slashing protection database.
 
 use cluster::hash::hash_bytes;
 use eth::Epoch;

@@ -1,13 +1,13 @@
 //! Combines several beacon nodes into one view of the chain, within a node and across operators (docs/protocol/beacon-nodes.md).
 //!
-//! ```text
-//!   events, sync status, attestation data ──► endpoint: the evidence on one beacon node
-//!                                                 │
-//!                                              local ──► election ──► confirmed source and target
-//!                                                 ├────► the followed head, each one's condition, the ranking
-//!                                                 ▼
-//!   peers ◄──────────── report ─────────────► cluster ──► a split, the two-client rule ──► exposure: what one client's bug can do
-//! ```
+//! Each module builds on the previous ones:
+//!
+//! 1. `endpoint` tracks the evidence about one beacon node: its events, its sync status and its attestation data.
+//! 2. `local` compares this node's beacon nodes. It takes a vote among them (`election`) to confirm the source and target checkpoints. It
+//!    also decides which head to follow, each beacon node's health (`condition`), and which one to query first.
+//! 3. `cluster` covers all operators' beacon nodes, using the reports that the peers exchange (`report`). It detects chain splits, and
+//!    checks the *two-client rule*: two different consensus clients and two different execution clients must agree on the checkpoints.
+//! 4. `exposure` assesses the harm that a bug in one client could do to the cluster.
 //!
 //! The engine applies all this in `engine/beacon_nodes.rs`, and chooses between the beacon nodes' values in `engine/fan_out.rs`.
 

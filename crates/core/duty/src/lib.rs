@@ -1,20 +1,20 @@
 //! Runs all of a node's duties in one deterministic engine: events go in, and actions come out.
 //!
+//! A duty passes through these stages. The first column names the module.
+//!
 //! ```text
-//!   beacon node: duties, heads ──► schedule ─── starts each duty, once, in slot order
-//!                                     │
-//!   beacon node: a value ─────────────▼
-//!   peers: consensus ◄──────────► agreement ─── one qbft instance per slot and kind; values are validated first (validation)
-//!                                     │ decided
-//!   ledger: check, permit ◄──────► permit ───── recorded on disk before anything else
-//!                                     │ permitted
-//!   validator client: requests ◄──► requests ── get the decision, or a reason at the deadline
-//!   validator client: signs ──────────┐
-//!   peers: partial signatures ◄──────► partials ── a threshold of shares over one root
-//!                                     │ combined and verified by a worker
-//!   beacon node: publication ◄────────┘         missed: why an expected duty was not done
-//!   peers: highest signed ◄─────────► rollback ─── what each has seen the others sign; no permit before peers have replied
+//!   module         communicates with    job
+//!   schedule       beacon node          gets the duties and heads, and starts each duty once, in slot order
+//!   agreement      beacon node, peers   gets a value and runs consensus, with one QBFT instance per slot and kind of duty
+//!                                       (`validation` checks each value first)
+//!   permit         slashing ledger      has the decided value checked, and recorded on disk before anything else happens
+//!   engine/serve   validator client     responds to its requests with the permitted decision, or with a reason at the deadline
+//!   partials       validator client,    collects partial signatures until a threshold of shares has signed the same root; a worker
+//!                  peers                then combines and verifies them, and the result is published through the beacon node
 //! ```
+//!
+//! Two modules work alongside these stages. `missed` works out why an expected duty was not done. `rollback` exchanges with the peers the
+//! highest messages that each node has seen the others sign, and no permit is granted before peers have replied.
 //!
 //! Never here: clocks, sockets, disks, keys, signature verification, hashing of values, randomness, or anything that blocks. Slow work
 //! leaves as an [`Output`], and its result comes back as an [`Input`].

@@ -1,4 +1,4 @@
-//! Decides what a running node does about its locks and key shares (docs/protocol/changes.md, docs/protocol/recovery.md):
+//! Decides what a running node does about its cluster locks and key shares (docs/protocol/changes.md, docs/protocol/recovery.md):
 //!
 //! - It expires replaced key shares, and switches to the next lock.
 //! - It checks whether restored key shares are still valid.
@@ -6,9 +6,8 @@
 //! - It deletes old key shares.
 //! - It stores the state of the *brake*, which halts signing after a slashing.
 //!
-//! ```text
-//!   Facts: the disk, the peers' reports, the time ──► Lifecycle::step ──► actions, and findings for the operator
-//! ```
+//! Each step takes `Facts`: the state of the data directory, the peers' reports and the current time. It returns the actions for the node
+//! to execute, and *findings*: the status to show the operator.
 //!
 //! Both the node and the simulator drive [`Lifecycle::step`]. A [`Lifecycle`] holds no state that has to survive a crash.
 

@@ -1,9 +1,11 @@
 //! Decides three things when a node starts: whether the node runs, whether it switches to its next lock, and which checks it must pass
 //! before signing. The node and the simulator share this code.
 //!
-//! ```text
-//!   first_action ──► FirstUse::at, for unused key shares ──► Precautions::of ──► the engine runs
-//! ```
+//! A starting node calls these functions in order, and then runs the duty engine:
+//!
+//! 1. `first_action` decides whether to refuse to run, to switch to the next lock, or to run with the current lock.
+//! 2. `FirstUse::at` applies only to key shares that have signed nothing yet. It decides whether the node must wait before using them.
+//! 3. `Precautions::of` chooses the checks to pass before signing: the rollback check and the doppelganger check.
 
 use eth::{Epoch, Spec};
 use qbft::Time;

@@ -1,14 +1,14 @@
 //! Both sides of the Beacon API: a client for beacon nodes, and the server that validator clients use as their beacon node.
 //!
-//! ```text
-//!   validator client                      this crate                         beacon nodes
-//!   ───────────────►  server  ── duties, validators: keys replaced ────► client ──► the best ranked one,
-//!                       │                                                  │        next one on failure
-//!                       │  attestation data, aggregates, blocks,           │
-//!                       ▼  selections, submissions                         │ submissions: all of them
-//!                    Backend  (the node: consensus, ledger)  ──────────────┘
-//!                       all other requests: forwarded, both bodies streamed
-//! ```
+//! The `server` handles a validator client's request in one of three ways:
+//!
+//! - Requests for duties and validators go to a beacon node through the `client`, with share keys and group keys swapped on the way.
+//! - Requests for attestation data, aggregates and blocks, as well as selections and submissions, go to the `Backend`. That is the node,
+//!   with its consensus and its slashing ledger.
+//! - All other requests are forwarded to a beacon node. The request and response bodies are streamed.
+//!
+//! The `client` sends a query to the best-ranked beacon node, and to the next one on failure. It sends the node's submissions to all of
+//! them.
 //!
 //! Never here: deciding what to sign, verifying signatures, private keys, slot timing, or duty deadlines (the [`server::Backend`] ends
 //! every waiting request itself).

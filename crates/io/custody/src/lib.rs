@@ -1,18 +1,16 @@
 //! Holds a node's key shares and its slashing protection database, the *ledger*. This crate decides whether a key share may sign a message.
 //!
-//! ```text
-//!   CustodyHandle ─request─► Custody ──► the ledger's thread ──► slashing::Ledger ──commit──► SqliteStore: one file, one sync
-//!                            │ sign: a block or an attestation only if the ledger has recorded it
-//!                            ▼
-//!   keystores ─────────► NodeKeyring ──► partial signatures
+//! How the parts fit together:
 //!
-//!   SigningPermit ──┐  blocks, attestations
-//!   Consent ────────┼─ exits, registrations, deposits ──► SigningOrder ──► Signer: a remote signer, or a local Keyring
-//!   (no proof) ─────┘  all other messages of duties
-//!
-//!   keystores, share bundles ◄──► NodeShares ◄──► KeyCeremony   its inputs are in a CeremonyJournal, encrypted, until the keys exist
-//!   a ceremony's commands ───► handover                         records in the ledger the last epoch in which the old shares may sign
-//! ```
+//! - A `CustodyHandle` sends requests to `Custody`. That runs the `slashing::Ledger` on its own thread, which commits to a `SqliteStore`:
+//!   one file, with one disk sync per commit.
+//! - The `NodeKeyring` holds the key shares from the keystores, and makes the partial signatures. `Custody` lets it sign a block or an
+//!   attestation only if the ledger has recorded that message.
+//! - A `Signer`, either a remote signer or a local `Keyring`, takes its messages as a `SigningOrder`. Blocks and attestations need a
+//!   `SigningPermit` from the ledger. Exits, registrations and deposits need the operator's `Consent`. Other duty messages need neither.
+//! - `NodeShares` carries key shares to and from keystores, share bundles and a `KeyCeremony`. Until the keys exist, the ceremony's inputs
+//!   are kept in an encrypted `CeremonyJournal`.
+//! - `handover` executes a ceremony's commands to the ledger, which records the last epoch in which the old shares may sign.
 //!
 //! **Never here:** this crate opens no socket and performs no duty. The slashing rules are in `slashing`, and the signature arithmetic is
 //! in `bls`.

@@ -1,12 +1,15 @@
 //! Networking for a key ceremony: carries `dkg` messages between the operators' nodes.
 //!
-//! ```text
-//!   node ── send ──► Codec ──► CeremonySender: repeats until read ──► one stream per message ──► peer
-//!     ▲                                                                                           │
-//!   Event ◄─ forward_events ◄┬─ Inbox: newest message of a subject ◄─ CeremonyReceiver ◄─ streams ┤
-//!                            └─ PeerTable: joined peers and steps ◄── SyncServer ◄─ long stream ◄─┤
-//!   node ── send(Step), give_up, leave ──► LocalStatus ──► SyncClient ──► ten reports a second ──►┘
-//! ```
+//! - Sending: the node calls `send`, and `Codec` encodes the message. `CeremonySender` opens one stream per message, and retries until the
+//!   peer has read it.
+//! - Receiving: `CeremonyReceiver` reads the peers' streams into the `Inbox`, where a peer's newer message replaces its older one on the
+//!   same subject.
+//! - Reporting this node's state: `send(Step)`, `give_up` and `leave` update `LocalStatus`. `SyncClient` reports it to each peer ten times
+//!   a second.
+//! - Tracking the peers' state: `SyncServer` reads each peer's reports from one long-lived stream. `PeerTable` records which peers have
+//!   joined, and their steps.
+//!
+//! `forward_events` passes the messages in the `Inbox` and the changes in the `PeerTable` to the node, each as an `Event`.
 //!
 //! Peers report their current step to each other, and each report gets a response. A peer has *joined* when its reports reach us and it
 //! accepts ours. Messages to a peer that disconnects are dropped, and the ceremony resends them when the peer rejoins.

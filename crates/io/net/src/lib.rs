@@ -1,14 +1,13 @@
 //! The libp2p network between the nodes of a cluster.
 //!
-//! ```text
-//!   node ── votes, messages, partials ──────► Outbox per (peer, class) ──► PeerSender ──┐
-//!     ▲                                        bounded, expires            encodes      │ a stream for each message; small
-//!     │                                                                                 ▼ ones to Phalanx nodes share one
-//!   Event ◄── queues per (peer, class) ◄── Decoder ◄── MessageReceiver ◄──────────── streams
-//!             bounded, read in turn         verifies     frame, deadline,               │
-//!                                                        budget, slot                   ▼
-//!                 Driver: redial, ping, relays, connected peers ─► swarm: gate, identify, TCP, QUIC, relayed
-//! ```
+//! - Sending: the node's votes, partial signatures and other messages wait in an `Outbox`, one per peer and message class. It is bounded,
+//!   and drops expired messages. `PeerSender` encodes each message and opens a stream for it. Small messages to Phalanx nodes share a
+//!   stream.
+//! - Receiving: `MessageReceiver` reads each length-prefixed message, subject to a deadline, the peer's byte budget and its stream slots.
+//!   `Decoder` decodes and verifies it. It then waits in a bounded queue, one per peer and class. The node reads these queues round-robin,
+//!   and gets each message as an `Event`.
+//! - Connections: `Driver` redials and pings peers, uses relays, and tracks which peers are connected. It owns the libp2p swarm, which has
+//!   the connection gate, the identify protocol, and the TCP, QUIC and relayed transports.
 //!
 //! The key ceremony ([`ceremony`]) and the setup of a new cluster ([`joining`]) have their own hosts, built on the same connection layer.
 //! In a [`Subprotocol`], both use the connections of a running node.

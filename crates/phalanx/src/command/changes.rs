@@ -1,8 +1,7 @@
 //! `phalanx suggest`, `approve`, `decline`, `retract` and `changes`: the commands with which operators change a running cluster.
 //!
-//! ```text
-//!   checks ──► screen ──► prompt ──► signatures ──► `store::changes` ──► the node
-//! ```
+//! To approve a change, a command verifies it, shows it, and prompts for confirmation. It then signs the approval and writes it to disk
+//! (`store::changes`), where the node finds it.
 //!
 //! **Never here:** the rules on who must approve what (`reconfiguration`), or connections to peers, which only the node has.
 

@@ -1,9 +1,8 @@
 //! `phalanx up`: from an invitation to a running node.
 //!
-//! ```text
-//!   setup::joining: all agree ──► setup::ceremony: keys ──► this program again: `phalanx run` with these keys
-//!   DATA_DIR/.phalanx.setup/                              DATA_DIR/
-//! ```
+//! 1. All operators agree on the cluster definition (`setup::joining`).
+//! 2. The key ceremony generates the keys (`setup::ceremony`). Until then, the working directory is `DATA_DIR/.phalanx.setup/`.
+//! 3. The program restarts itself, and runs the node like `phalanx run`, with the new keys in `DATA_DIR/`.
 //!
 //! A node's stage is derived from its files alone, so rerunning the command resumes after any interruption.
 

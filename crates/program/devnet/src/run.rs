@@ -1,11 +1,10 @@
 //! Runs a complete devnet: creates the cluster's files, starts the chain, the node processes and the validator clients, kills and restarts
 //! nodes on schedule, and produces a report.
 //!
-//! ```text
-//!   options ─► files ─► chain (embedded, or a real one behind a beacon node)
-//!                │         │ slot by slot
-//!              nodes ── clients ──► each slot: kills and restarts, a line of progress, a tally ──► report
-//! ```
+//! 1. The options determine the cluster's files and the chain. The chain is either embedded, or a real one behind a beacon node.
+//! 2. The nodes start from those files, each with its validator client.
+//! 3. In each slot, the run performs the scheduled kills and restarts, reports one line of progress, and updates the duty totals (`Tally`).
+//! 4. At the end, the totals go into the report.
 
 mod access;
 mod ceremony;

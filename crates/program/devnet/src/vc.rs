@@ -1,20 +1,33 @@
 //! The devnet's validator client. It talks to its node over HTTP, like an external client.
 //!
+//! The table shows when the client sends which Beacon API requests. Names with underscores or slashes are the ends of endpoint paths.
+//! `a ─► sign ─► b` means that the client fetches data from `a`, signs it, and submits it to `b`.
+//!
 //! ```text
-//!   start ── genesis, spec, validators
-//!   every epoch: attester duties ─► beacon_committee_selections ─► subscriptions; sync duties; prepare, register
-//!   every slot:  syncing, proposer duties
-//!     0      block v3 ─► sign ─► blocks or blinded_blocks          sync_committee_selections ─► who contributes
-//!     head   attester duties and selections again if they depend on another block
-//!     head   attestation_data ─► sign ─► pool/attestations         head ─► sign ─► pool/sync_committees
-//!     2/3    aggregate_attestation ─► sign ─► aggregate_and_proofs  sync_committee_contribution ─► sign
-//!                                                                     ─► contribution_and_proofs
-//!   since Gloas:
-//!     0      block v4 ─► sign ─► blocks ─► execution_payload_envelopes ─► sign ─► execution_payload_envelopes
-//!     1/2    payload_attestation_data ─► sign ─► pool/payload_attestations
+//!   when                purpose                  requests
+//!   at startup          load the chain's data    genesis, spec, validators
+//!   every epoch         attester duties          duties/attester, then beacon_committee_selections, then subnet subscriptions
+//!                       sync committee duties    duties/sync
+//!                       fee recipient, builder   prepare_beacon_proposer, register_validator
+//!   start of each slot  sync status, proposers   node/syncing, duties/proposer
+//!                       propose a block          blocks (v3) ─► sign ─► blocks or blinded_blocks
+//!                       pick sync aggregators    sync_committee_selections
+//!   on a new head       refresh attester duties  duties/attester and the selections again, if the duties now depend on another block
+//!                       attest                   attestation_data ─► sign ─► pool/attestations
+//!                       sync committee message   head/root ─► sign ─► pool/sync_committees
+//!   2/3 into the slot   aggregate                aggregate_attestation ─► sign ─► aggregate_and_proofs
+//!                       sync contribution        sync_committee_contribution ─► sign ─► contribution_and_proofs
+//!
+//!   from Gloas on:
+//!   start of each slot  propose a block          blocks (v4) ─► sign ─► blocks
+//!                       publish its payload      execution_payload_envelopes ─► sign ─► execution_payload_envelopes
+//!   1/2 into the slot   attest to the payload    payload_attestation_data ─► sign ─► pool/payload_attestations
 //! ```
 //!
-//! Its requests and their encodings match a recording of Lodestar in distributed mode. [`validator_client::Client`] performs the duties,
+//! If the slot's block is late, attestations and sync committee messages are signed at their due time instead. From Gloas on, aggregates
+//! and contributions are due halfway into the slot.
+//!
+//! The requests and their encodings match a recording of Lodestar in distributed mode. [`validator_client::Client`] performs the duties,
 //! and this module supplies its HTTP backend and its signer.
 
 mod api;

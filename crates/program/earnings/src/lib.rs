@@ -6,6 +6,10 @@
 //!   engine ──► Journal ────────┘                                   └──────► Report: `phalanx report`
 //! ```
 //!
+//! `Payments` are the rewards that the chain paid in one epoch. The `Journal` holds this node's observations of recent duties, which
+//! explain lost rewards. `Accounts` combines both into one epoch's record. `HistoryFile` writes these records to the history database, and
+//! `Reader` queries it.
+//!
 //! **Never here:** a request to a beacon node, or anything that a duty waits for.
 //!
 //! **Read next:** [`Accounts`], then [`Reader`].

@@ -1,10 +1,14 @@
 //! The embedded beacon chain: a Beacon API server that validates messages as a real beacon node does.
 //!
-//! ```text
-//!   server ── requests ──► validation ── signatures verified ──► state ── events ──► server (SSE)
-//!                                                                  │
-//!                    schedule   tree   finality   history   pool   message_log
-//! ```
+//! `server` receives the requests, `validation` verifies their signatures, and `state` applies them to the chain. The resulting events go
+//! back to `server`, which streams them as server-sent events. `state` builds on these modules:
+//!
+//! - `schedule`: the attesters, proposers and sync committees.
+//! - `tree`: the blocks, with their attestations and checkpoints.
+//! - `finality`: justification and finalization.
+//! - `history`: all signed attestations and blocks, to find slashable ones.
+//! - `pool`: the attestations that are waiting for a block.
+//! - `message_log`: the accepted messages, and the reasons for rejections.
 //!
 //! The chain starts at Fulu. Instead of a full beacon state it keeps only the head's validators and balances, and a block's "state root" is
 //! a hash over the preceding blocks. In a rehearsal ([`ChainConfig::rehearsal`]) it also accepts deposits and wallet requests. Everything

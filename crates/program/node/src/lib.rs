@@ -8,6 +8,10 @@
 //!   dashboards ──HTTP──► Monitor                └─ outputs ──────────┴──► KeyTable (BLS, blocking threads)
 //! ```
 //!
+//! `Runtime` is the event loop. It feeds inputs to the `Engine`, the `duty` crate's pure state machine, and executes the engine's outputs
+//! with the components on the right. The *keeper* is the process that holds the key shares and the slashing ledger. `KeyTable` verifies and
+//! combines partial signatures. `Monitor` supplies the node's state to the monitoring endpoint and the dashboard.
+//!
 //! **Never here:** rules about what is signed, when and why, which belong to the engine and the ledger. This crate connects the components,
 //! and passes inputs and outputs between them. Its only choice, in `chain_watch.rs`, is which beacon nodes' fork schedules `eth` checks.
 //! File formats (`store`), what operators are shown (`telemetry`) and work that needs no running node (`setup`) do not belong here either.

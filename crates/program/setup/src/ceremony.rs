@@ -1,10 +1,11 @@
 //! Runs this node's side of a key ceremony, for a new cluster or for a change to a running one.
 //!
-//! ```text
-//!   peers ──► net::ceremony::Host ──Event──► JournaledCeremony ──► custody::KeyCeremony    ──Output──► Host ──► peers
-//!                                                                        ├─ Store ───► directory::write_node
-//!                                                                        └─ Promise ─► LedgerControl ──► slashing ledger
-//! ```
+//! Each `Event` from the peers arrives through `net::ceremony::Host`. `JournaledCeremony` passes it to `custody::KeyCeremony`, whose
+//! outputs go to three places:
+//!
+//! - Messages for the peers go back to the `Host`.
+//! - `Output::Store` writes the new node's files, with `directory::write_node`.
+//! - `Output::PromiseHandover` goes through `LedgerControl` to the slashing ledger, which records the last epoch of the old key shares.
 //!
 //! The ceremony acts on an input only after the journal has it on disk. A node that is killed resumes where it left off and sends the same
 //! messages again. Each node signs the cluster lock after its shares are on disk, so a fully signed lock proves that every operator has its

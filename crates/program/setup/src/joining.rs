@@ -1,14 +1,10 @@
 //! Sets up a cluster through invitations. The invitees join the creator, and all agree on the cluster definition before any key is
 //! generated (docs/protocol/joining.md).
 //!
-//! ```text
-//!   Creator: parameters, invitations ◄──── requests and responses ────► Invitee: an invitation
-//!                    │                       net::joining                      │
-//!                    ▼                                                         ▼
-//!     parameters + all node records = definition ── each operator confirms ── the same
-//!                    │                                                         │
-//!                    └──────────────► the key ceremony (`ceremony`) ◄──────────┘
-//! ```
+//! 1. The `Creator` has the cluster's parameters and issues the invitations. Each `Invitee` uses its invitation to exchange requests and
+//!    responses with the creator, over `net::joining`.
+//! 2. The parameters and all nodes' records (ENRs) make up the cluster definition. Each operator confirms that same definition.
+//! 3. All operators run the key ceremony (`ceremony`).
 //!
 //! An operator joins an already running cluster with the same kind of invitation ([`Newcomer`], [`Inviter`]).
 //!

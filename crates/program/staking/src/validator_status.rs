@@ -1,10 +1,10 @@
 //! A validator's lifecycle on chain: its current stage, when the next one starts, and what its owner's wallet can request.
 //!
-//! ```text
-//!   beacon node ──► Facts ──► summaries: stages and times   the node and `phalanx validators`
-//!                         ├─► exit_forecast                 before an exit is signed
-//!                         └─► Request::check ──► Transaction for the owner's wallet
-//! ```
+//! `Facts` holds the chain state that was read from a beacon node. Three functions use it:
+//!
+//! - `summaries` returns each validator's stage and times, for the node and for `phalanx validators`.
+//! - `exit_forecast` returns what an operator should know before signing an exit.
+//! - `Request::check` checks an operation, such as a top-up or a withdrawal, before it becomes a `Transaction` for the owner's wallet.
 //!
 //! Only `facts` and `queries` talk to beacon nodes. The rest is pure, and follows the consensus specifications from Electra on. No duty
 //! depends on any of it.

@@ -1,10 +1,8 @@
 //! Creates and opens the slashing ledger. A ledger always begins with a declared signing history.
 //!
-//! ```text
-//!   create cluster ─┐                                    ┌─► ledger, all validators known
-//!   slashing init ──┼─► signing-history.json ──start──►──┤
-//!   slashing import ┘     (the declaration)              └─► signing-history.json.imported
-//! ```
+//! 1. `phalanx create cluster`, `phalanx slashing init` or `phalanx slashing import` writes the declaration, `signing-history.json`.
+//! 2. When the node starts, it imports the declaration into the ledger, which then knows all validators.
+//! 3. The node marks the declaration as imported, by renaming it to `signing-history.json.imported`.
 //!
 //! The *declaration* is an EIP-3076 file. A declaration made without a beacon node cannot name its network, so this node's network is
 //! assumed. An empty declaration ([`directory::empty_history`]) names no network and no validators. It states that all validators missing

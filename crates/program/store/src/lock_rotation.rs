@@ -1,14 +1,18 @@
 //! Lock rotation: stages a node's next cluster lock after a ceremony, and later replaces the current lock with it.
 //!
+//! The files are staged in one directory. The *switch* is the step that replaces the current lock.
+//!
 //! ```text
-//!   .phalanx.next/               exists from the start of the ceremony until the switch
-//!     suggestion, former-lock    the change, and the lock that it replaces
-//!     change-journal.sqlite      the ceremony
-//!     node/                      the ceremony's result, written atomically: lock, keystores, signing history
-//!     exits/                     this node's pending exits, signed with the new shares
-//!     verified-lock              the next lock has passed all checks
-//!     recovered                  this directory comes from a backup or a share bundle, so another machine may have used its shares
-//!     switching                  the switch has started, and must finish before the node runs
+//!   path                       content, or what the file's presence means
+//!   .phalanx.next/             exists from the start of the ceremony until the switch
+//!     suggestion               the ID of the suggested change
+//!     former-lock.json         the lock that the change replaces
+//!     change-journal.sqlite    the ceremony's journal
+//!     node/                    the ceremony's result, written atomically: lock, keystores, signing history
+//!     exits/                   this node's pending exits, signed with the new shares
+//!     verified-lock            the next lock has passed all checks
+//!     recovered                this directory comes from a backup or a share bundle, so another machine may have used its shares
+//!     switching                the switch has started, and must finish before the node runs
 //! ```
 
 mod keystore_index;

@@ -1,9 +1,10 @@
 //! Notifies the operator of problems through ntfy, Telegram, Discord, Slack or a webhook (docs/operate/alerts.md).
 //!
-//! ```text
-//!   facts  ──► verdict ──► situation ──► alert scheduler ──► an outbox for each receiver ──► its service
-//!               once a second              └──► alerts.json, once a message is delivered
-//! ```
+//! 1. Once a second, the node's facts and its verdict (both from `diagnosis`) are turned into a `Situation`: the problems and events that
+//!    currently deserve an alert.
+//! 2. `AlertScheduler` decides which alerts to send, and when.
+//! 3. Each *receiver*, a configured destination for alerts, has an `Outbox` that delivers the messages to its service.
+//! 4. Once a message is delivered, `alerts.json` records what was sent.
 //!
 //! Alerting only reads the node's status. Each receiver has its own task, so a slow one delays neither a duty nor another receiver.
 

@@ -1,11 +1,9 @@
 //! What a node shows to its operator: log, metrics, health checks, dashboard and alerts.
 //!
-//! ```text
-//!   node ──► Metrics ──► health checks ──┐
-//!     ├────► diagnosis ──► dashboard ──► monitor: /metrics, /readyz, /status.json, /
-//!     │          └───────► alerts
-//!     └────► events ──► logging
-//! ```
+//! - The node updates its `Metrics`, which feed the health checks.
+//! - The node's diagnosis feeds the dashboard and the alerts.
+//! - `monitor` serves the results over HTTP: `/metrics`, `/readyz`, `/status.json`, and the dashboard at `/`.
+//! - The engine's events go to the log (`event_log`, `logging`).
 //!
 //! **Never here:** a request to a beacon node or a peer, a diagnosis, or anything that a decision depends on. The `diagnosis` crate
 //! assesses the node's state, and this crate shows the results.

@@ -1,13 +1,12 @@
 //! The built-in validator client: requests from a node what to sign, has it signed, and submits the signatures.
 //!
-//! ```text
-//!   duties, heads ──► Client ──► Node: attestation data, block, payload, aggregate, contribution, complete selection proofs
-//!                       │
-//!                       ├──► Permits: the slashing ledger, for blocks and attestations
-//!                       ├──► Signer: key shares in this process or in a remote signer
-//!                       │
-//!                       └──► Node: the partial signatures
-//! ```
+//! For each duty, the `Client` takes these steps:
+//!
+//! 1. It requests what to sign from the `Node`: attestation data, a block, a payload, an aggregate or a contribution. The node also
+//!    supplies the combined selection proofs.
+//! 2. For a block or an attestation, it gets a permit from the slashing ledger (`Permits`).
+//! 3. It has the `Signer` sign, with key shares in this process or in a remote signer.
+//! 4. It submits the partial signatures to the `Node`.
 //!
 //! The node may be in this process or behind HTTP. The code that starts the client supplies the duties ([`Duties`]) and the chain's heads
 //! ([`Client::saw`]).

@@ -1,13 +1,19 @@
 //! Inserts a signature into a proposal's SSZ, or removes it, without decoding the block.
 //!
+//! The table lists each container's bytes from left to right. `<n>` is a four-byte SSZ offset with the value n.
+//!
 //! ```text
-//!   BlindedBeaconBlock         block
-//!   SignedBlindedBeaconBlock   100 signature block
-//!   BlockContents              12 proofs blobs                 block, proofs, blobs
-//!   SignedBlockContents        12 proofs+100 blobs+100         100 signature block, proofs, blobs
+//!   container                  offsets of the three fields   data
+//!   BlindedBeaconBlock                                       block
+//!   SignedBlindedBeaconBlock                                 <100> signature block
+//!   BlockContents              <12> <P>     <B>              block proofs blobs
+//!   SignedBlockContents        <12> <P+100> <B+100>          <100> signature block proofs blobs
 //! ```
 //!
-//! In these layouts, each number is a four-byte offset. So are `proofs` and `blobs` in the middle column.
+//! - 12 is where the first field starts, after the three offsets.
+//! - P and B are where the KZG proofs and the blobs start in the unsigned `BlockContents`.
+//! - 100 is where the block starts within a signed block, after its own offset (4 bytes) and the signature (96 bytes). Signing inserts
+//!   these 100 bytes, so the proofs and the blobs move by as much.
 
 use libssz::DecodeError as SszError;
 

@@ -1,13 +1,20 @@
 //! An execution payload that the proposer built itself. From Gloas on, it is signed separately and published after the block.
 //!
+//! The payload's envelope is cut out of the proposal's SSZ together with its KZG proofs and blobs, and the signature is inserted later. The
+//! table lists the bytes at each stage from left to right. `<x>` is a four-byte SSZ offset: a number, or the start of the named field.
+//!
 //! ```text
-//!   BlockContents                            16 envelope proofs blobs   block, envelope, proofs, blobs
-//!   as it is stored here                     12 proofs blobs            envelope, proofs, blobs
-//!   SignedExecutionPayloadEnvelopeContents   12 proofs+100 blobs+100    100 signature envelope, proofs, blobs
+//!   stage       container                                offsets                            data
+//!   proposed    BlockContents                            <16> <envelope> <proofs> <blobs>   block envelope proofs blobs
+//!   stored      OwnPayload                               <12> <P> <B>                       envelope proofs blobs
+//!   published   SignedExecutionPayloadEnvelopeContents   <12> <P+100> <B+100>               <100> signature envelope proofs blobs
 //! ```
 //!
-//! In these layouts, each number, and each name in the middle column, is a four-byte offset. A payload without its blobs is published as a
-//! `SignedExecutionPayloadEnvelope`.
+//! - 16 and 12 are where the first field starts, after four or three offsets.
+//! - P and B are where the proofs and the blobs start in the stored form.
+//! - 100 is the number of bytes that signing inserts before the envelope: the envelope's offset (4 bytes) and the signature (96 bytes).
+//!
+//! A payload without its blobs is published as a `SignedExecutionPayloadEnvelope`.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,15 +1,16 @@
 //! Plans changes to a running cluster: who takes part, and what the new cluster looks like (docs/protocol/wire.md 6.8).
 //!
 //! ```text
-//!  change             participants                         share numbers                    threshold
-//!  add validators     all operators                        unchanged                        unchanged
-//!  reshare            all operators                        unchanged                        unchanged
-//!  replace operator   remaining and joining operators      joining one takes the free one   unchanged
-//!  add operators      all existing and joining operators   joining ones come last           raised if below the quorum
-//!  remove operators   remaining operators, their helpers   renumbered without gaps          the new quorum, or more
+//!  change             ceremony participants                share numbers afterwards                          threshold afterwards
+//!  add validators     all operators                        unchanged                                         unchanged
+//!  reshare            all operators                        unchanged                                         unchanged
+//!  replace operator   remaining and joining operators      the joining operator takes the departing one's    unchanged
+//!  add operators      all existing and joining operators   joining operators come after the existing ones    raised if below the quorum
+//!  remove operators   remaining operators and helpers      renumbered without gaps                           the new quorum, or more
 //! ```
 //!
-//! A *helper* is a departing operator that still takes part, because the remaining operators hold too few shares.
+//! A *helper* is a departing operator that still takes part, because the remaining operators hold too few shares. The *quorum* is
+//! the lowest safe threshold for the new number of operators.
 
 use std::collections::BTreeMap;
 

@@ -4,12 +4,15 @@
 //! that it lists, once at each of their costs. So testing a guessed password against the file is never cheaper than against a keystore. The
 //! salts are not in the file, so it is useless as soon as one of those keystores is deleted or re-encrypted.
 //!
+//! The file's fields, in order:
+//!
 //! ```text
-//! "phalanx key cache 1\n"
-//! nonce                    12 bytes
-//! for each keystore        a 32-byte identifier, and one byte: 0 if its own password opens it, 1 if the passphrase does
-//! for each keystore        its decryption key of 32 bytes, under AES-256-GCM, with all of the above as associated data
-//! tag                      16 bytes
+//! field             size                    content
+//! magic             20 bytes                "phalanx key cache 1\n"
+//! nonce             12 bytes                the AES-256-GCM nonce
+//! keystore list     33 bytes per keystore   a 32-byte identifier, then 0 if the keystore's own password opens it, 1 if the passphrase does
+//! decryption keys   32 bytes per keystore   encrypted with AES-256-GCM, with all of the fields above as associated data
+//! tag               16 bytes                the AES-256-GCM authentication tag
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,14 +1,17 @@
 //! Finds keystores and their passwords. Supports the directory layouts of Phalanx, of validator clients and of the deposit tool.
 //!
 //! ```text
-//!   Phalanx, Charon   keystore-0.json                        keystore-0.txt
-//!   deposit tool      keystore-m_12381_3600_0_0_0-<time>.json
-//!   Lighthouse        validators/0x<key>/<name>.json         secrets/0x<key>, or validators/validator_definitions.yml
-//!   Lodestar          keystores/0x<key>/voting-keystore.json secrets/0x<key>
-//!   Nimbus            validators/0x<key>/keystore.json       secrets/0x<key>
-//!   Teku              keys/<name>.json                       passwords/<name>.txt
-//!                     key-manager/local/<name>.json          key-manager/local-passwords/<name>.txt
+//!   written by        keystore                                    password
+//!   Phalanx, Charon   keystore-0.json                             keystore-0.txt
+//!   deposit tool      keystore-m_12381_3600_0_0_0-<time>.json     (no file)
+//!   Lighthouse        validators/0x<key>/<name>.json              secrets/0x<key>, or validators/validator_definitions.yml
+//!   Lodestar          keystores/0x<key>/voting-keystore.json      secrets/0x<key>
+//!   Nimbus            validators/0x<key>/keystore.json            secrets/0x<key>
+//!   Teku              keys/<name>.json                            passwords/<name>.txt
+//!                     key-manager/local/<name>.json               key-manager/local-passwords/<name>.txt
 //! ```
+//!
+//! `<key>` is the keystore's public key in hex.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;

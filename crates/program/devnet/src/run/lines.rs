@@ -1,9 +1,12 @@
 //! Simulated network links: TCP proxies that delay a node's traffic and limit it to the node's upload bandwidth. Packet loss, slow start
 //! and packet headers are not simulated.
 //!
-//! ```text
-//!   node ─► socket buffer ─► reading thread ─► uplink, shared ─► delay ─► writing thread ─► peer or relay
-//! ```
+//! A node's bytes take this path to a peer or a relay:
+//!
+//! 1. A reading thread takes them from the proxy's socket buffer.
+//! 2. They wait for the node's uplink, whose bandwidth all of the node's connections share.
+//! 3. They are held back for the link's latency.
+//! 4. A writing thread forwards them.
 //!
 //! Dedicated threads forward the bytes, because tokio's timers only have millisecond resolution and its workers are busy with blocks.
 

@@ -1,10 +1,9 @@
 //! Replaces an operator of a running cluster: a ceremony creates new key shares, and the new cluster takes over in a
 //! later epoch.
 //!
-//! ```text
-//!  old nodes and clients  ────────────────── sign up to epoch E ──┤ stopped
-//!        └─ phalanx edit ─► new nodes and clients, at once ───────┼─ sign from epoch E+1 on ────►
-//! ```
+//! 1. `phalanx edit replace-operator` runs the ceremony while the old nodes and validator clients keep signing.
+//! 2. The new nodes and validator clients start as soon as the ceremony has finished, but do not sign yet.
+//! 3. The old cluster signs up to the last epoch of its key shares, and is then stopped. The new cluster signs from the next epoch on.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

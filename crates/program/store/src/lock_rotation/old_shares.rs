@@ -1,6 +1,8 @@
 //! The archived keystores of previous locks. They are deleted once every operator has working, backed-up new shares
 //! (`reconfiguration::lifecycle::Retention`).
 //!
+//! Each previous lock has its own archive directory, whose name `ID` is derived from the lock's hash:
+//!
 //! ```text
 //!   former-locks/ID/
 //!     cluster-lock.json, slashing-ledger.sqlite    never deleted; this ledger refuses everything after the shares' last epoch
