@@ -23,8 +23,10 @@ pub(crate) struct WholeBlocks {
     pub(crate) requesters: BTreeSet<PeerIndex>,
 }
 
-/// Whether the block is blinded, and needs its payload from another copy before it can be published. Always false from Gloas on, where
-/// blocks are published without their payload.
+/// Whether a cluster node has blinded this block and kept its payload. Publishing it then requires the full block, from this node or a
+/// peer.
+///
+/// False if an external builder holds the payload. Always false from Gloas on, where blocks are published without their payload.
 pub(crate) fn needs_payload(block: &Proposal) -> bool {
     block.is_payload_held() && block.own_payload_root().is_none()
 }

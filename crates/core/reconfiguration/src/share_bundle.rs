@@ -27,7 +27,7 @@ const MOST_KEYS: usize = 16;
 /// because every new lock either has new key shares, which take over later than the previous ones did, or has more validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
-    /// The hash of the cluster lock that this value identifies.
+    /// The hash of the cluster lock. Each lock in the cluster's history is one generation.
     pub lock: Root,
     /// The hash of the lock's key shares ([`Lock::shares_hash`]).
     pub shares: Root,

@@ -65,7 +65,8 @@ impl SharedStream {
         self.offer_at.is_some_and(|at| at <= Instant::now())
     }
 
-    /// Waits until it is time for the next attempt to open a shared stream. Never completes if no attempt is scheduled.
+    /// Waits until it is time for the next attempt (an "offer") to open the long-lived stream that small messages to this peer share. Never
+    /// completes if no attempt is scheduled.
     pub(crate) fn offer_is_due(&self) -> impl Future<Output = ()> + use<> {
         let at = self.offer_at;
         async move {

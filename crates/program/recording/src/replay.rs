@@ -466,7 +466,7 @@ fn shown(input: &Input) -> String {
     }
 }
 
-/// Formats a fast protocol message as a single line. `route` describes its sender or recipient.
+/// Formats a message between two cluster nodes as a single line. `route` names its sender or recipient, such as "from peer 2".
 pub fn shown_message(message: &PeerMessage, route: &str) -> String {
     let what = match message {
         PeerMessage::Status(PeerStatus { votes_from, failed, needs_full_blocks, .. }) => {

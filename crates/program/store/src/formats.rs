@@ -167,8 +167,11 @@ impl Format {
         }
     }
 
-    /// Finds the documents in a JSON value, and appends them to `found`. Also looks inside lists, quoted strings and wrapper objects.
-    /// Returns `None` if the value contains anything other than documents, or has more than `levels_left` levels of nesting.
+    /// Appends the text of each JSON object in `json` to `found`, without checking that it is valid for this format. Lists, quoted strings
+    /// and wrapper objects such as `{"data": …}` are unpacked, and the objects inside them are appended.
+    ///
+    /// Returns `None` if unpacking takes more than `levels_left` levels. Also returns `None` if it reaches a number, a boolean, `null`, or
+    /// a string that contains damaged JSON or no object.
     fn collect_from_value(self, json: &str, levels_left: usize, found: &mut Vec<String>) -> Option<()> {
         if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(json) {
             return items.iter().try_for_each(|item| {

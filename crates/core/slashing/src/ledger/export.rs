@@ -26,11 +26,13 @@ impl<S: Store> Ledger<S> {
     }
 }
 
-/// Returns the attestations to export: one record with the epochs of the validator's floor, followed by the records above that floor. The
-/// floor is the validator's lower bound for signing, and the first record passes it on to the importing client.
+/// Returns the attestation records to export for one validator. The first has the source and target epochs of the validator's floor, its
+/// lower bound for signing, and passes that bound on to the importing client. The records above the floor follow. The list is empty if
+/// there is no attestation floor.
 ///
-/// After importing a slashable history, a record may have one epoch above the floor and the other below it. Exporting it would give the
-/// importing client a lower floor. The result is then a single record with the highest source and the highest target.
+/// There is one exception. If this slashing DB has imported a slashable history, a record may have its source below the floor and its
+/// target above it, or the reverse. Exporting that record would give the importing client a lower floor. In that case, the function returns
+/// only one record, with the highest source and the highest target in `history`.
 fn exported_attestations(history: &History) -> Vec<Record> {
     let Some(floor) = history.floor().vote else { return vec![] };
     let mut exported = vec![exported_attestation_at(history, floor)];

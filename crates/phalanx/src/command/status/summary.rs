@@ -259,7 +259,8 @@ fn operators(status: &NodeStatus) -> String {
     columns(&rows, &[3, 4])
 }
 
-/// Returns a peer's status label. `state` is `None` for early releases, which do not assess individual nodes.
+/// Returns the label for `peer` in the STATUS column. `state` is the peer's health, as reported by the node that `phalanx status` queried.
+/// It is `None` if that node runs an early release, which does not report the health of each node.
 fn state_text(peer: &Peer, state: Option<NodeState>) -> &'static str {
     match state {
         Some(NodeState::Starting) => "starting",

@@ -211,7 +211,8 @@ struct WriterProcess {
     name: &'static str,
     child: Child,
     lines: Lines<BufReader<ChildStderr>>,
-    /// The number of the latest change that the process has reported as written.
+    /// The sequence number of the latest write to the file under test that the child process has reported as complete. It is 0 until the
+    /// first report.
     returned: u8,
     /// What else the process has printed, such as a panic.
     other_lines: Vec<String>,

@@ -10,7 +10,8 @@ use tokio::sync::mpsc;
 
 use super::call_off::used_twice;
 
-/// Capacity of the queue of rejected connections. An overflow is harmless, because a rejected peer reconnects.
+/// Capacity of the queue that passes the peer IDs of rejected connections to `UsedInvitations`, which checks them for a reused invitation.
+/// If the queue is full, the ID is dropped. That is harmless, because the peer is reported again when it reconnects.
 const REFUSED: usize = 16;
 
 /// Watches for connections that use an invitation after its operator has joined. The operator's own node no longer uses the invitation, so

@@ -11,7 +11,8 @@ use eth::{Epoch, Hash32, Slot, Spec, ValidatorIndex};
 
 use super::rules::{Churn, Rules, after, sum};
 
-/// How many epochs finality may lag before times are no longer estimated. A lag of two is normal.
+/// How many epochs the finalized epoch may lag behind the current one. A lag of two is normal. Beyond this limit, the validator status no
+/// longer estimates when deposits will be credited or validators activated.
 const FINALITY_LAG: u64 = 4;
 
 /// The chain state that has been read so far: the cluster's validators and the chain's queues. Forecasts and request checks are based on

@@ -33,8 +33,12 @@ impl Trust {
         Watermark { vote, block: believed_slot }
     }
 
-    /// Returns the highest credible epoch or slot from the peers' reports in `claimed`. A report is capped at `limit`, the highest that an
-    /// earlier process of this node could have signed, unless f + 1 peers back a higher value.
+    /// Decides which attestation target epoch or block slot to accept as the highest that this node has signed. `claimed` holds the values
+    /// that the peers report. Returns `None` if it is empty.
+    ///
+    /// The result is the highest report, capped at `limit`, the expected upper bound on what an earlier process of this node signed. If f +
+    /// 1 peers all report more than `limit`, the result is instead the highest value that f + 1 reports reach or exceed. At most f peers
+    /// lie, so an honest peer has reported at least that value.
     fn highest_believed<T: Copy + Ord>(&self, claimed: Vec<T>, limit: T) -> Option<T> {
         let highest = *claimed.iter().max()?;
         let capped = highest.min(limit);

@@ -310,8 +310,11 @@ impl Admission {
         })
     }
 
-    /// Handles the case that the suggestion to add this operator has ended without success. Discards the saved state, and returns an error
-    /// that shows `why` to the operator.
+    /// Gives up on joining the cluster, for example because this operator declined or the key ceremony failed. Returns an error that shows
+    /// `why` to the operator.
+    ///
+    /// Deletes the saved invitation, unless a ceremony has left a journal, which may hold key shares. If the deletion fails, returns that
+    /// error instead.
     pub fn end(&self, why: &str) -> Error {
         self.newcomer.end(why)
     }
