@@ -107,18 +107,25 @@ impl Cluster {
 
     /// Suggests at the first of these operators, and approves at the others. Returns the suggestion's hash.
     fn agree(&self, operators: &[usize], words: &[&str]) -> String {
-        self.at(operators[0], &[&["suggest"], words, &["--yes"]].concat()).well();
-        let id = self.changes(operators[0]).pop().expect("it is stored")["id"]
-            .as_str()
-            .expect("a hash")
-            .to_owned();
-        operators[1..].iter().for_each(|node| self.approve(*node, &id));
-        id
+        let screen = self.at(operators[0], &[&["suggest"], words, &["--yes"]].concat()).well().stdout;
+
+        // Suggestions made in the same second are listed by hash, so the new one is not always the last.
+        let changes = self.changes(operators[0]);
+        let mut ids = changes.iter().filter_map(|change| change["id"].as_str());
+        let id = ids.find(|id| screen.contains(&format!("Suggestion {}:", &id[..8]))).expect(&screen);
+
+        operators[1..].iter().for_each(|node| self.approve(*node, id));
+        id.to_owned()
     }
 
     fn approve(&self, node: usize, id: &str) {
-        wait_until(|| self.changes(node).iter().any(|change| change["id"] == id));
+        self.wait_for_suggestion(node, id);
         self.at(node, &["approve", id, "--yes"]).well();
+    }
+
+    #[track_caller]
+    fn wait_for_suggestion(&self, node: usize, id: &str) {
+        wait_until(|| self.changes(node).iter().any(|change| change["id"] == id));
     }
 
     fn lock(&self, node: usize) -> Value {

@@ -26,7 +26,7 @@ impl Cluster {
     /// Waits until the status has all warnings of `approve`, one of which must contain `expected`.
     #[track_caller]
     fn assert_same_warnings(&self, id: &str, expected: &str) {
-        wait_until(|| self.changes(READER).iter().any(|change| change["id"] == id));
+        self.wait_for_suggestion(READER, id);
         let screen = self.at(READER, &["approve", id]).stdout;
         let warnings: Vec<&str> = screen.lines().filter(|line| line.starts_with("warning: ")).collect();
         assert!(warnings.iter().any(|warning| warning.contains(expected)), "{screen}");
@@ -47,7 +47,9 @@ fn the_status_has_every_warning_of_approve_and_follows_changes() {
     let _nodes: Vec<_> = (0..4).map(|node| cluster.start(node)).collect();
 
     cluster.agree(&[0, 1, 2], &["fee-recipient", OTHER_ADDRESS]);
-    wait_until(|| (0..4).all(|node| cluster.changes(node).iter().all(|change| change["state"] == "done")));
+    for node in 0..4 {
+        wait_until(|| cluster.changes(node).first().is_some_and(|change| change["state"] == "done"));
+    }
     let back = cluster.agree(&[3], &["fee-recipient", ADDRESS, "--gas-limit", "45000000"]);
     cluster.assert_same_warnings(&back, "to the previous address");
 
@@ -57,6 +59,7 @@ fn the_status_has_every_warning_of_approve_and_follows_changes() {
 
     // Both warnings arise after the status has first described the suggestion.
     let shares = cluster.agree(&[2], &["new-shares"]);
+    cluster.wait_for_suggestion(READER, &shares);
     cluster.assert_same_warnings(&validators, "you can approve only one of the two");
     wait_until(|| !cluster.details(&shares).is_empty());
     let lock = store::cluster_files::load_lock(&cluster.directory(READER).join("cluster-lock.json"))
