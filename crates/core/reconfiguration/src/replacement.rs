@@ -5,13 +5,15 @@
 //!
 //! The old lock is enough to verify the reports. So any node can forward them at any later time.
 
+mod lock_summary;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster::{Lock, NodeKey, NodePublicKey};
+use cluster::{NodeKey, NodePublicKey};
 use eth::{Epoch, Root};
-use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
+pub use self::lock_summary::LockSummary;
 use crate::content::Content;
 use crate::message::{Body, Id, SignedMessage};
 use crate::rejection::Rejection;
@@ -34,34 +36,8 @@ const MAX_REPORTS_PER_MESSAGE: usize = 512;
 /// proof when it dials one of its previous peers.
 const VISIT_EPOCHS: u64 = 6_750;
 
-/// The first bytes of [`Lock::shares_hash`]. A node sends this tag on each connection, to announce which key shares it uses.
+/// The first bytes of [`cluster::Lock::shares_hash`]. A node sends this tag on each connection, to announce which key shares it uses.
 pub type SharesTag = [u8; 8];
-
-/// A summary of a cluster lock. It holds enough to verify its operators' signed reports that a newer lock has replaced it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockSummary {
-    /// The lock's hash.
-    pub hash: Root,
-    /// The hash of the lock's key shares ([`Lock::shares_hash`]).
-    pub shares: Root,
-    /// The public keys of the operators' nodes, in the lock's order.
-    pub nodes: Vec<NodePublicKey>,
-}
-
-impl LockSummary {
-    /// Summarises a lock. If the lock has an invalid ENR, the summary lists no nodes.
-    pub fn of(lock: &Lock) -> LockSummary {
-        let nodes = lock.operators().unwrap_or_default().iter().map(|operator| operator.public_key).collect();
-        LockSummary { hash: lock.lock_hash, shares: lock.shares_hash(), nodes }
-    }
-
-    /// Returns the node's position among the lock's operators.
-    pub fn position(&self, node: &NodePublicKey) -> Option<PeerIndex> {
-        let mut positions = (0..=u8::MAX).zip(&self.nodes);
-        let (position, _) = positions.find(|(_, known)| *known == node)?;
-        Some(PeerIndex(position))
-    }
-}
 
 /// Records that a cluster lock was replaced: the change that replaced it, and the last epoch in which the old lock's key shares may sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
